@@ -7,7 +7,19 @@
 const assert = require('node:assert/strict');
 const { spawn, spawnSync } = require('node:child_process');
 const { beforeEach, test } = require('node:test');
-const { button, call, checkPage, headline, isHealthy, newPage, pidsOf, row, until, useBrowser, visit } = require('./support.js');
+const {
+  button,
+  call,
+  checkPage,
+  headline,
+  isHealthy,
+  newPage,
+  pidsOf,
+  row,
+  until,
+  useBrowser,
+  visit,
+} = require('./support.js');
 
 const { CONSOLE, CLUSTER_DIR, DMQ, NODE_PATH } = process.env;
 
@@ -39,8 +51,17 @@ async function needBilling() {
 }
 
 test('the scripts have no type errors', () => {
-  const { status, stdout } = spawnSync(`${NODE_PATH}/.bin/tsc`, ['--project', `${__dirname}/../../crates/tools/console`], { encoding: 'utf8' });
+  const { status, stdout } = spawnSync(
+    `${NODE_PATH}/.bin/tsc`,
+    ['--project', `${__dirname}/../../crates/tools/console`],
+    { encoding: 'utf8' },
+  );
   assert.equal(status, 0, stdout);
+});
+
+test('the scripts and styles are formatted', () => {
+  const { status, stderr } = spawnSync(`${__dirname}/format.sh`, ['--check'], { encoding: 'utf8' });
+  assert.equal(status, 0, `${stderr}Run scripts/console/format.sh.`);
 });
 
 test('the first record is produced from the page', async () => {
@@ -59,7 +80,12 @@ test('the first record is produced from the page', async () => {
 test('keys, values and headers are never markup', async () => {
   await needOrders();
   const markup = name => `<img src="/${name}" onerror="hacked=1">`;
-  const record = { partition: 0, key: markup('key'), value: markup('value'), headers: [{ key: markup('name'), value: markup('header') }] };
+  const record = {
+    partition: 0,
+    key: markup('key'),
+    value: markup('value'),
+    headers: [{ key: markup('name'), value: markup('header') }],
+  };
   const [{ offset }] = await call('/api/v1/topics/orders/records', { records: [record] });
   await page.goto(`/topics/orders?partition=0&offset=${offset}`);
   const panel = page.getByRole('complementary', { name: 'Record' });
@@ -83,7 +109,12 @@ test('large values are shown in part, and do not hide the newest record', async 
 
 test('records are found by a condition', async () => {
   await needOrders();
-  await call('/api/v1/topics/orders/records', { records: [{ partition: 0, value: { total: 99 } }, { partition: 0, value: { total: 250 } }] });
+  await call('/api/v1/topics/orders/records', {
+    records: [
+      { partition: 0, value: { total: 99 } },
+      { partition: 0, value: { total: 250 } },
+    ],
+  });
   await page.goto('/topics/orders');
   await page.getByLabel('Text in the value, or a condition').fill('value.total>100');
   await button('Search').click();
@@ -127,7 +158,9 @@ test('a stuck consumer group is explained', async t => {
   const hasRead = ({ offsets }) => offsets.some(it => it.partition === 0 && it.lag === 0);
   await until('/api/v1/groups/billing', hasRead);
   members[0].kill('SIGSTOP');
-  await call('/api/v1/topics/orders/records', { records: [{ partition: 0, value: 'old', timestamp: Date.now() - 600_000 }] });
+  await call('/api/v1/topics/orders/records', {
+    records: [{ partition: 0, value: 'old', timestamp: Date.now() - 600_000 }],
+  });
   // The second member waits for partitions of the first one.
   join();
   await page.goto('/');
@@ -144,11 +177,21 @@ test('a stuck consumer group is explained', async t => {
 test('a streams group shows its tasks, or why it is not ready', async () => {
   // Only Kafka Streams can join such a group, so the responses are examples.
   const { streamsGroup, unreadyGroup } = await import('../../crates/tools/console/tests/pages/examples.js');
-  const rows = [streamsGroup, unreadyGroup].map(group => ({ ...group, members: group.members.length, measuredAt: Date.now() }));
-  await page.route(url => url.pathname === '/api/v1/lists/groups', route => route.fulfill({ json: { rows, total: rows.length } }));
-  for (const json of [streamsGroup, unreadyGroup]) await page.route(`/api/v1/groups/${json.groupId}`, route => route.fulfill({ json }));
+  const rows = [streamsGroup, unreadyGroup].map(group => ({
+    ...group,
+    members: group.members.length,
+    measuredAt: Date.now(),
+  }));
+  await page.route(
+    url => url.pathname === '/api/v1/lists/groups',
+    route => route.fulfill({ json: { rows, total: rows.length } }),
+  );
+  for (const json of [streamsGroup, unreadyGroup])
+    await page.route(`/api/v1/groups/${json.groupId}`, route => route.fulfill({ json }));
   await page.goto('/groups');
-  await row(/joins.*streams.*NotReady/s).getByRole('link', { name: 'joins' }).click();
+  await row(/joins.*streams.*NotReady/s)
+    .getByRole('link', { name: 'joins' })
+    .click();
   await headline('joins is not ready because its source topic refunds does not exist.');
   await page.locator('main pre.command', { hasText: 'dmq topic create refunds' }).waitFor();
   await visit('/groups/counts');
@@ -189,7 +232,10 @@ test('the timeline shows the cluster before a change', async () => {
   await page.getByText('3 partitions, now 5').waitFor();
   await checkPage(page, 'the past');
   // Links keep the time.
-  await page.getByRole('navigation', { name: 'Pages', exact: true }).getByRole('link', { name: /^Topics/ }).click();
+  await page
+    .getByRole('navigation', { name: 'Pages', exact: true })
+    .getByRole('link', { name: /^Topics/ })
+    .click();
   await row('orders').getByRole('link', { name: 'orders', exact: true }).click();
   await headline(/^At .*, orders had 3 partitions/);
   await checkPage(page, 'an earlier topic');
@@ -205,7 +251,10 @@ test('the page of a broker shows whether it can be stopped', async () => {
   await page.goto('/brokers/102');
   await headline('Broker 102 can be stopped now.');
   await until('/api/v1/metadata/brokers/102?explain', it => it.brokerId === 102 && it.explanation.stop.canStop);
-  await until('/api/v1/metadata/cluster?explain', it => it.brokers.length === 3 && it.explanation.text.includes('loss of any one process'));
+  await until(
+    '/api/v1/metadata/cluster?explain',
+    it => it.brokers.length === 3 && it.explanation.text.includes('loss of any one process'),
+  );
 });
 
 test('a drill has a verdict', async () => {
@@ -222,12 +271,16 @@ test('a drill has a verdict', async () => {
   await drill.waitFor();
   assert.doesNotMatch(await page.locator('main h1').textContent(), /drill/i);
   await drill.getByRole('button', { name: 'Details' }).click();
-  await page.locator('tr.part', { hasText: /Broker \d+ started/ }).first().waitFor();
+  await page
+    .locator('tr.part', { hasText: /Broker \d+ started/ })
+    .first()
+    .waitFor();
 });
 
 test('a running drill is drawn, and can be stopped', async () => {
   // A failed drill keeps its records.
-  const topics = async () => (await call('/api/v1/metadata/topics')).map(it => it.topicName).filter(name => name.startsWith('drill-records-'));
+  const topics = async () =>
+    (await call('/api/v1/metadata/topics')).map(it => it.topicName).filter(name => name.startsWith('drill-records-'));
   const earlier = await topics();
   await page.goto('/drills');
   await button('Run kill-partition-leader').click();
@@ -285,7 +338,12 @@ test('a counter is changed from the page', async () => {
 });
 
 test('short values are complete, also next to a long one', async () => {
-  for (const [key, value] of [['fit/flag', true], ['fit/rate', 1.08], ['fit/text', 'x'.repeat(500)]]) await call(`/api/v1/kv/keys/${key}`, { value }, 'PUT');
+  for (const [key, value] of [
+    ['fit/flag', true],
+    ['fit/rate', 1.08],
+    ['fit/text', 'x'.repeat(500)],
+  ])
+    await call(`/api/v1/kv/keys/${key}`, { value }, 'PUT');
   await page.goto('/keys');
   await row('fit/text').waitFor();
   await checkPage(page, 'keys with a long value');
@@ -298,24 +356,50 @@ test('the list of topics has groups, lag and retention, and hides internal topic
   await row('orders').getByText('7 days').waitFor();
   await page.waitForFunction(() => {
     const total = document.querySelector('.rail a[href="/topics"] .note').textContent;
-    return document.querySelector('main .answer p').textContent.startsWith(`${total} topic`) && String(document.querySelectorAll('main tbody tr').length) === total;
+    return (
+      document.querySelector('main .answer p').textContent.startsWith(`${total} topic`) &&
+      String(document.querySelectorAll('main tbody tr').length) === total
+    );
   });
   assert.equal(await row('__consumer_offsets').count(), 0);
   await page.getByLabel(/Show \d+ internal topic/).check();
   await row('__consumer_offsets').getByText('compacted').waitFor();
 
   const { highWatermark } = await call('/api/v1/topics/orders/partitions/0/records?offset=earliest&maxRecords=1');
-  await until('/api/v1/lists/partitions?topic=orders', logs => logs[0]?.highWatermark === highWatermark && logs[0].sizeBytes > 0);
+  await until(
+    '/api/v1/lists/partitions?topic=orders',
+    logs => logs[0]?.highWatermark === highWatermark && logs[0].sizeBytes > 0,
+  );
   await visit('/topics/orders?tab=partitions');
-  await page.locator('main tbody tr:first-child td:nth-child(3)', { hasText: new RegExp(`^${highWatermark}$`) }).waitFor();
+  await page
+    .locator('main tbody tr:first-child td:nth-child(3)', { hasText: new RegExp(`^${highWatermark}$`) })
+    .waitFor();
   await visit('/brokers');
-  await row('101').getByText(/B of [\d.,]+ \wB$/).waitFor();
+  await row('101')
+    .getByText(/B of [\d.,]+ \wB$/)
+    .waitFor();
 });
 
 test('all pages are accessible in both themes and fit on a phone', async () => {
   await needBilling();
-  const paths = ['/topics', '/groups', '/clients', '/brokers', '/brokers/101', '/quorum', '/jobs', '/jobs/mail', '/keys', '/timeline', '/report', '/drills', '/logs'];
-  const tabs = ['records', 'producers', 'groups', 'partitions', 'settings', 'history'].map(tab => `/topics/orders?tab=${tab}`);
+  const paths = [
+    '/topics',
+    '/groups',
+    '/clients',
+    '/brokers',
+    '/brokers/101',
+    '/quorum',
+    '/jobs',
+    '/jobs/mail',
+    '/keys',
+    '/timeline',
+    '/report',
+    '/drills',
+    '/logs',
+  ];
+  const tabs = ['records', 'producers', 'groups', 'partitions', 'settings', 'history'].map(
+    tab => `/topics/orders?tab=${tab}`,
+  );
   await call('/api/v1/kv/keys/app/db', { value: { host: 'db1' } }, 'PUT');
   await page.goto('/');
   await headline(/./);
@@ -330,7 +414,8 @@ test('without a majority or a broker, pages show everything else', async t => {
   await needBilling();
   const { nodes } = await call('/api/v1/overview');
   const [leader, follower] = nodes.sort((a, b) => Number(b.state === 'LEADER') - Number(a.state === 'LEADER'));
-  const majority = pidsOf([leader, follower].map(node => `metadata-${node.nodeId}`)), broker = pidsOf(['broker-102']);
+  const majority = pidsOf([leader, follower].map(node => `metadata-${node.nodeId}`));
+  const broker = pidsOf(['broker-102']);
   const send = (signal, pids) => pids.forEach(pid => process.kill(pid, signal));
   t.after(() => send('SIGCONT', [...majority, ...broker]));
 
@@ -341,7 +426,10 @@ test('without a majority or a broker, pages show everything else', async t => {
   await visit('/topics');
   await row('orders').waitFor();
   await visit('/');
-  await page.getByText(/There is no controller: 1 of 3 metadata nodes responds/).first().waitFor();
+  await page
+    .getByText(/There is no controller: 1 of 3 metadata nodes responds/)
+    .first()
+    .waitFor();
   await row('billing').waitFor();
   send('SIGCONT', majority);
   await visit('/quorum');
@@ -361,7 +449,10 @@ test('a hung broker removes only its own figures', async t => {
   await until('/api/v1/lists/groups?filter=billing', ({ rows }) => rows.length && !rows[0].isOutdated);
   await page.goto('/');
   await row('billing').waitFor();
-  const { groups, nodes } = await until('/api/v1/overview', it => isHealthy(it) && it.brokers.every(broker => broker.recordsIn != null));
+  const { groups, nodes } = await until(
+    '/api/v1/overview',
+    it => isHealthy(it) && it.brokers.every(broker => broker.recordsIn != null),
+  );
   const { coordinatorId: hung } = await call('/api/v1/groups/billing');
   // Without a majority, the broker stays ONLINE.
   const [leader, follower] = nodes.sort((a, b) => Number(b.state === 'LEADER') - Number(a.state === 'LEADER'));
@@ -370,14 +461,24 @@ test('a hung broker removes only its own figures', async t => {
   pids.forEach(pid => process.kill(pid, 'SIGSTOP'));
 
   await page.getByText(`The figures do not include broker ${hung}.`).waitFor();
-  await row('billing').getByText(/\(\d+ s ago\)/).waitFor();
-  await until('/api/v1/overview', ({ brokers, throughput }) => throughput.isPartial && brokers.every(it => (it.brokerId === hung ? it.isSilent : it.recordsIn != null)));
+  await row('billing')
+    .getByText(/\(\d+ s ago\)/)
+    .waitFor();
+  await until(
+    '/api/v1/overview',
+    ({ brokers, throughput }) =>
+      throughput.isPartial && brokers.every(it => (it.brokerId === hung ? it.isSilent : it.recordsIn != null)),
+  );
   await page.locator('.plot .partial').first().waitFor({ state: 'attached' });
   // The other brokers may stop coordinating without a controller, but no group disappears.
   assert.ok((await call('/api/v1/lists/groups')).total >= groups.total);
   await visit('/brokers');
-  await row('no response').getByRole('link', { name: String(hung) }).waitFor();
+  await row('no response')
+    .getByRole('link', { name: String(hung) })
+    .waitFor();
   await visit('/topics');
-  await row('orders').getByText(/ ago\)/).waitFor();
+  await row('orders')
+    .getByText(/ ago\)/)
+    .waitFor();
   await checkPage(page, 'topics with a hung broker');
 });

@@ -35,7 +35,9 @@ let hasFailed = false;
 function report(name, value, limit, unit) {
   const isMet = value <= limit;
   hasFailed ||= !isMet;
-  console.log(`${name.padEnd(52)}${value.toFixed(value < 10 ? 2 : 0).padStart(7)} ${unit.padEnd(4)}limit ${limit} ${unit}${isMet ? '' : ' EXCEEDED'}`);
+  console.log(
+    `${name.padEnd(52)}${value.toFixed(value < 10 ? 2 : 0).padStart(7)} ${unit.padEnd(4)}limit ${limit} ${unit}${isMet ? '' : ' EXCEEDED'}`,
+  );
 }
 
 /** Ends the program. Open connections and timers would keep it running. */
@@ -66,7 +68,11 @@ async function until(what, attempt, pauseMs) {
 }
 
 async function call(path, body) {
-  const options = body && { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  const options = body && {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  };
   const response = await fetch(url + path, { ...options, signal: AbortSignal.timeout(DEADLINE_MS) });
   if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
   return response.json();
@@ -80,7 +86,10 @@ async function start() {
   const port = await freePort();
   url = `http://localhost:${port}`;
   const env = { ...process.env, DMQ_CONSOLE_PORT: String(port) };
-  const script = spawn(`${__dirname}/../bench/our-cluster.sh`, ['start', CLUSTER_DIR], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const script = spawn(`${__dirname}/../bench/our-cluster.sh`, ['start', CLUSTER_DIR], {
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   script.once('exit', status => {
     if (status !== 0) fail(new Error(`the cluster did not start: exit code ${status}`));
   });
@@ -122,12 +131,17 @@ function noteTime(selector) {
 /** Waits until the processes of the browser have finished their work. */
 async function settle(browser) {
   const session = await browser.newBrowserCDPSession();
-  const cpu = async () => (await session.send('SystemInfo.getProcessInfo')).processInfo.reduce((sum, it) => sum + it.cpuTime, 0);
-  await until('the start of the browser', async () => {
-    const before = await cpu();
-    await sleep(200);
-    return await cpu() - before < 0.015;
-  }, 0);
+  const cpu = async () =>
+    (await session.send('SystemInfo.getProcessInfo')).processInfo.reduce((sum, it) => sum + it.cpuTime, 0);
+  await until(
+    'the start of the browser',
+    async () => {
+      const before = await cpu();
+      await sleep(200);
+      return (await cpu()) - before < 0.015;
+    },
+    0,
+  );
   await session.detach();
 }
 
@@ -168,7 +182,10 @@ async function updateTime(browser) {
     const before = await page.evaluate(count);
     const started = performance.now();
     await createTopic(`update-${i}`, 1, 3);
-    await page.waitForFunction(old => document.querySelector('.rail a[href="/topics"] .note').textContent !== old, before);
+    await page.waitForFunction(
+      old => document.querySelector('.rail a[href="/topics"] .note').textContent !== old,
+      before,
+    );
     times.push(performance.now() - started);
   }
   await page.close();
@@ -185,13 +202,22 @@ async function failoverTime(browser) {
   for (let i = 0; i < KILLS; i++) {
     // `dmq up` restarts the node.
     await page.getByText('3 of 3 metadata nodes respond').first().waitFor();
-    const { nodeId } = await until('a quorum of three nodes', async () => {
-      const { nodes } = await call('/api/v1/overview');
-      return nodes.every(node => !node.error && node.term === nodes[0].term) && nodes.find(node => node.state === 'LEADER');
-    }, 50);
+    const { nodeId } = await until(
+      'a quorum of three nodes',
+      async () => {
+        const { nodes } = await call('/api/v1/overview');
+        return (
+          nodes.every(node => !node.error && node.term === nodes[0].term) && nodes.find(node => node.state === 'LEADER')
+        );
+      },
+      50,
+    );
     const started = performance.now();
     process.kill(members().find(member => member.name === `metadata-${nodeId}`).pid, 'SIGKILL');
-    const isVisible = id => new RegExp(`took over .*node ${id}\\b|[12] of 3 metadata nodes respond`).test(document.querySelector('main .answer').textContent);
+    const isVisible = id =>
+      new RegExp(`took over .*node ${id}\\b|[12] of 3 metadata nodes respond`).test(
+        document.querySelector('main .answer').textContent,
+      );
     await page.waitForFunction(isVisible, nodeId);
     times.push(performance.now() - started);
   }
@@ -213,20 +239,26 @@ async function serve(respond) {
 async function simulateTopics() {
   const [image, status] = await Promise.all([call('/api/v1/metadata/cluster'), call('/api/v1/raft/status')]);
   const example = image.topics.find(topic => topic.topicName === 'update-0');
-  const topics = Array.from({ length: SIMULATED_TOPICS }, (_, i) => ({ ...example, topicName: `topic-${String(i).padStart(6, '0')}` }));
+  const topics = Array.from({ length: SIMULATED_TOPICS }, (_, i) => ({
+    ...example,
+    topicName: `topic-${String(i).padStart(6, '0')}`,
+  }));
   const metadata = Buffer.from(JSON.stringify({ ...image, topics, totalPartitions: topics.length }));
   const proxy = await serve(async ({ url: path, headers }, response) => {
     if (path === '/api/v1/metadata/cluster') {
-      return headers['if-none-match'] ? response.writeHead(304).end() : response.writeHead(200, { etag: '"1"' }).end(metadata);
+      return headers['if-none-match']
+        ? response.writeHead(304).end()
+        : response.writeHead(200, { etag: '"1"' }).end(metadata);
     }
     const alone = { ...status, members: status.members.filter(member => member.nodeId === status.nodeId) };
     response.end(JSON.stringify(path === '/api/v1/raft/status' ? alone : await call(path)));
   });
-  const port = await freePort(), address = `http://localhost:${port}`;
+  const port = await freePort();
+  const address = `http://localhost:${port}`;
   const child = spawn(DMQ, ['console', '--metadata', proxy, '--port', String(port)], { stdio: 'ignore' });
   process.once('exit', () => child.kill());
   const total = async () => (await (await fetch(`${address}/api/v1/overview`)).json()).topics.total;
-  await until('the first list of topics', async () => await total().catch(() => 0) === SIMULATED_TOPICS, 100);
+  await until('the first list of topics', async () => (await total().catch(() => 0)) === SIMULATED_TOPICS, 100);
   return { address, stop: () => child.kill() };
 }
 
@@ -264,14 +296,14 @@ async function brokerCost(browser, bootstrap) {
   await page.close();
   const load = ['bench', 'produce', '--bootstrap', bootstrap, '--records', '400000'];
   const loaded = await cpuDuring(() => promisify(execFile)(DMQ, load));
-  return 100 * Math.max(0, open - unused) / loaded;
+  return (100 * Math.max(0, open - unused)) / loaded;
 }
 
 async function createPartitions() {
   for (let i = 0; i < TOPICS; i++) await createTopic(`many-${i}`, PARTITIONS_PER_TOPIC, 1);
   // The brokers create the logs after the response.
   for (let second = 0; second < SETTLE_SECONDS; second++) {
-    if (await cpuDuring(() => sleep(1000)) < 0.2) return;
+    if ((await cpuDuring(() => sleep(1000))) < 0.2) return;
   }
   console.log(`the brokers still use the CPU ${SETTLE_SECONDS} s after the creation of the topics`);
 }
@@ -279,23 +311,39 @@ async function createPartitions() {
 async function main() {
   const { bootstrap, time } = await start();
   report('`dmq up` until the console responds', time, 1000, 'ms');
-  report('all assets, compressed', await assetBytes() / 1024, 150, 'KiB');
+  report('all assets, compressed', (await assetBytes()) / 1024, 150, 'KiB');
   // Chromium's sandbox does not work as root.
   const args = process.getuid() === 0 ? ['--no-sandbox'] : [];
   const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args });
   try {
     report('change of the cluster until it is visible', await updateTime(browser), 1000, 'ms');
-    const empty = await serve((_, response) => response.writeHead(200, { 'content-type': 'text/html' }).end('<!doctype html><h1>Text</h1>'));
-    console.log(`${'for comparison: first render of a page with one word'.padEnd(52)}${(await renderTime(browser, empty, 'h1')).toFixed(0).padStart(7)} ms`);
+    const empty = await serve((_, response) =>
+      response.writeHead(200, { 'content-type': 'text/html' }).end('<!doctype html><h1>Text</h1>'),
+    );
+    console.log(
+      `${'for comparison: first render of a page with one word'.padEnd(
+        52,
+      )}${(await renderTime(browser, empty, 'h1')).toFixed(0).padStart(7)} ms`,
+    );
     report('first render of the overview', await renderTime(browser, url, 'main table'), 150, 'ms');
     report('killed controller until it is visible', await failoverTime(browser), 1000, 'ms');
     const simulated = await simulateTopics();
-    report('topics page with 100,000 simulated topics', await renderTime(browser, `${simulated.address}/topics`, 'main tbody tr'), 200, 'ms');
+    report(
+      'topics page with 100,000 simulated topics',
+      await renderTime(browser, `${simulated.address}/topics`, 'main tbody tr'),
+      200,
+      'ms',
+    );
     simulated.stop();
     report('CPU time of a loaded broker for an open page', await brokerCost(browser, bootstrap), 1, '%');
     await createPartitions();
     const partitions = (TOPICS * PARTITIONS_PER_TOPIC).toLocaleString('en-US');
-    report(`topics page with ${partitions} partitions`, await renderTime(browser, `${url}/topics`, 'main tbody tr'), 200, 'ms');
+    report(
+      `topics page with ${partitions} partitions`,
+      await renderTime(browser, `${url}/topics`, 'main tbody tr'),
+      200,
+      'ms',
+    );
   } finally {
     await browser.close();
   }

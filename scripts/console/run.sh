@@ -10,17 +10,11 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 here=$PWD/scripts/console
 build=$PWD/target/console
-mkdir -p "$build"
 
 for program in node npm chromium kcat; do
     command -v "$program" >/dev/null || { echo "$program is not installed" >&2; exit 1; }
 done
-# npm writes the second file at the end of an installation.
-if ! cmp --quiet "$here/package-lock.json" "$build/package-lock.json" ||
-    [ ! -e "$build/node_modules/.package-lock.json" ]; then
-    cp "$here"/package*.json "$build"
-    npm ci --silent --prefix "$build"
-fi
+"$here/install.sh"
 case ${1:-} in
 "") files=("$here/browser.test.js") ;;
 --install) exit 0 ;;

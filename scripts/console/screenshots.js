@@ -11,17 +11,24 @@ const { DESKTOP, PHONE, closeBrowser, newPage, visit } = require('./support.js')
 
 const { CONSOLE, DMQ_PASSWORD, DMQ_USER } = process.env;
 const [directory, ...wanted] = process.argv.slice(2);
-const VARIANTS = [['light', 'light', DESKTOP], ['dark', 'dark', DESKTOP], ['phone', 'light', PHONE]];
+const VARIANTS = [
+  ['light', 'light', DESKTOP],
+  ['dark', 'dark', DESKTOP],
+  ['phone', 'light', PHONE],
+];
 /** Charts and trends are requested after the first drawing. */
 const DETAILS_MS = 1000;
 /** Longer pages are cut off. */
 const HEIGHT_MAX = 1600;
 
-const links = (page, selector) => page.locator(selector).evaluateAll(all => all.map(link => link.pathname + link.search));
+const links = (page, selector) =>
+  page.locator(selector).evaluateAll(all => all.map(link => link.pathname + link.search));
 
 async function capture(page, path) {
   await visit(path);
-  await page.waitForFunction(() => !/Loading…/.test(document.querySelector('main').textContent)).catch(() => console.error(`${path} is still loading`));
+  await page
+    .waitForFunction(() => !/Loading…/.test(document.querySelector('main').textContent))
+    .catch(() => console.error(`${path} is still loading`));
   await sleep(DETAILS_MS);
   const name = path.slice(1).replace(/\W+/g, '-') || 'overview';
   for (const [variant, colorScheme, size] of VARIANTS) {
@@ -51,8 +58,9 @@ async function main() {
   for (const path of paths) {
     await capture(page, path);
     if (wanted.length) continue;
-    const item = sections.includes(path) && (await links(page, 'main a[data-row]')).find(link => link.startsWith(`${path}/`));
-    for (const link of [item, ...await links(page, 'main .tabs a')]) if (link) paths.add(link);
+    const item =
+      sections.includes(path) && (await links(page, 'main a[data-row]')).find(link => link.startsWith(`${path}/`));
+    for (const link of [item, ...(await links(page, 'main .tabs a'))]) if (link) paths.add(link);
   }
 }
 

@@ -9,6 +9,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use common::{BackOff, BrokerId, BrokerPublicKey, DirectoryId, Endpoint, IncarnationId, QuorumId};
 use data_dirs::{DataDir, DataDirError, DataDirs, quorum_file, refusal_file};
 use futures_util::future::BoxFuture;
+use group_service::GroupService;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer};
 use kafka_server::Services;
@@ -21,22 +22,17 @@ use metadata_cache::{
 };
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::{PositionClaim, command::FEATURE_LEVEL_MAX};
-use rest_gateway::{Context, GatewayMetrics, KvGateway, ListLimits, ReportedGroups, WorkerTable};
-use runtime::{
-    Shutdown, StartError, TaskKind, Tasks,
-    budget::{LongWork, PoolCollector, memory_limit},
-    metrics::Metrics,
-};
+use rest_gateway::{Context, KvGateway, RequestMetrics};
+use runtime::{Shutdown, StartError, TaskKind, Tasks, budget::LongWork, memory::MemoryShare};
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
     audit,
-    controller_link::{ControllerLink, ControllerLinkTask, LinkEnd, LinkMetrics, push_route},
+    controller_link::{ControllerLink, ControllerLinkTask, LinkEnd, push_route},
     data_plane::DataPlane,
-    key_file,
-    metrics::StateCollector,
-    mirrors,
+    key_file, mirrors,
+    monitor::BrokerMonitor,
     options::Options,
     settings::{InvalidSettings, Settings},
 };
@@ -127,7 +123,6 @@ impl Broker {
         let http = http_client(&settings);
         let incarnation_id = IncarnationId(Uuid::new_v4());
         let image = start_image(&settings, tasks, &available, quorum_id, &http);
-        let gateway_metrics = GatewayMetrics::default();
         let config = settings.link();
         let key = key_file::load(&data_dir.path);
         let livez = livez(settings.broker_id, incarnation_id, key.public_key());
@@ -139,21 +134,16 @@ impl Broker {
         let mut data_plane =
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, handle).await?;
         let kafka_ports = data_plane.kafka_ports();
-        let collector = state_collector(handle, &image, &data_plane);
         let rest = http_server(&settings, &image);
-        let metrics = all_metrics(link.metrics(), &gateway_metrics, &data_plane, &rest, collector);
+        let monitor = BrokerMonitor::new(link.metrics().clone(), &data_plane, &rest);
         let directory = data_dir.id;
-        let context = rest_context(
-            &settings,
-            tasks,
-            &http,
-            &data_plane,
-            (incarnation_id, directory),
-            metrics,
-            gateway_metrics,
+        let context =
+            rest_context(&settings, tasks, &http, &data_plane, (incarnation_id, directory), monitor);
+        let routes = rest_gateway::router(
+            context,
+            push_route(link.clone()),
+            http_server::livez_endpoint(tasks, livez),
         );
-        let routes =
-            rest_gateway::router(context, push_route(link.clone()), http_server::livez(tasks, livez));
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);
         data_plane.services.producer_ids.start_prefetch(tasks, &image, incarnation_id);
@@ -223,19 +213,27 @@ fn rest_context(
     http: &HttpClient,
     data_plane: &DataPlane,
     (incarnation_id, directory_id): (IncarnationId, DirectoryId),
-    metrics: Metrics,
-    gateway_metrics: GatewayMetrics,
+    monitor: BrokerMonitor,
 ) -> Arc<Context> {
     let services = data_plane.services.clone();
     let image = Arc::clone(services.partitions.services().config().image());
+    let group_service = GroupService::new(
+        services.groups.clone(),
+        Arc::clone(&services.shares),
+        Arc::clone(&data_plane.records),
+        Arc::clone(&data_plane.schema_cache),
+        Arc::clone(&services.quotas),
+        tasks.clone(),
+    );
     Arc::new(Context {
+        group_service: Arc::new(group_service),
         audit: audit::start(settings, tasks, http, &image, &services.link, data_plane),
         kv: KvGateway::new(&settings.metadata_nodes, http, &services.link),
         broker_id: settings.broker_id,
         incarnation_id,
         directory_id,
         cluster_id: settings.cluster_id.clone(),
-        session_timeout: settings.session_timeout,
+        session_timeout: settings.timings.session_timeout,
         startup_sync: StartupSync::start(tasks, &image, settings.broker_id, incarnation_id),
         image,
         link: services.link,
@@ -249,19 +247,15 @@ fn rest_context(
         long_work: services.long_work,
         directories: data_plane.directories.clone(),
         jobs: Arc::clone(&data_plane.jobs),
+        hold_sources: data_plane.hold_sources.clone(),
         schemas: Arc::clone(&data_plane.schemas),
         schema_cache: Arc::clone(&data_plane.schema_cache),
         records: Arc::clone(&data_plane.records),
         body_memory: data_plane.body_memory.clone(),
-        body_memory_bytes: settings.kafka().limits.rest_body_bytes_max(),
+        body_memory_bytes: settings.kafka().limits.rest_body_bytes_max,
         job_responses: LongWork::default(),
-        tasks: tasks.clone(),
-        wait_queues: gateway_metrics.wait_queues(),
-        group_lists: ListLimits::default(),
-        reported_groups: ReportedGroups::default(),
-        group_workers: WorkerTable::default(),
-        metrics,
-        gateway_metrics,
+        monitor: Box::new(monitor),
+        request_metrics: RequestMetrics::default(),
     })
 }
 
@@ -289,34 +283,6 @@ fn log_start(broker_id: BrokerId, url: &str, incarnation_id: IncarnationId, data
         data_dir = %data_dir.path.display(), directory_id = %data_dir.id,
         "broker {broker_id} is listening at {url}",
     );
-}
-
-fn all_metrics(
-    link: &LinkMetrics,
-    gateway: &GatewayMetrics,
-    data_plane: &DataPlane,
-    rest: &HttpServer,
-    collector: StateCollector,
-) -> Metrics {
-    let mut pools = PoolCollector::default();
-    data_plane.report_pools(&mut pools);
-    rest.report_pools(&mut pools);
-    Metrics::new(|registry| {
-        registry.register_collector(Box::new(pools));
-        link.register(registry);
-        gateway.register(registry);
-        data_plane.register_metrics(registry);
-        registry.register_collector(Box::new(collector));
-    })
-}
-
-/// Creates the collector for the metrics of `metrics.rs`.
-fn state_collector(link: &ControllerHandle, image: &SharedImage, data_plane: &DataPlane) -> StateCollector {
-    let broker_id = data_plane.services.partitions.services().config().broker_id();
-    let clock = data_plane.services.partitions.services().wall_clock().clone();
-    let log_dirs = data_plane.services.partitions.log_dirs().clone();
-    let directories = data_plane.directories.clone();
-    StateCollector::new(broker_id, link.clone(), Arc::clone(image), directories, log_dirs, clock)
 }
 
 /// Opens the data directories. If the first disk has no space for the files of a new directory,
@@ -355,15 +321,19 @@ fn http_server(settings: &Settings, image: &SharedImage) -> HttpServer {
     let id = settings.broker_id;
     let image = Arc::clone(image);
     let own_address = move || Vec::from_iter(image.read(|state| state.broker(id)?.client_address()));
-    HttpServer::new(HttpLimits::within(settings.file_shares.http_connections, memory_limit() / 16))
-        .with_schema_registry()
-        .with_kafka_addresses(own_address)
+    HttpServer::new(HttpLimits::within(
+        settings.file_shares.http_connections,
+        MemoryShare::RestConnections,
+        MemoryShare::RestResponses,
+    ))
+    .with_schema_registry()
+    .with_kafka_addresses(own_address)
 }
 
 /// The HTTP client for metadata nodes and other brokers.
 pub(crate) fn http_client(settings: &Settings) -> HttpClient {
     HttpClient::new(HttpOptions {
-        connect_timeout: settings.request_timeout,
+        connect_timeout: settings.timings.request_timeout,
         cluster_id: Some(settings.cluster_id.clone()),
         agent: Some(format!("dmq-broker/{}", settings.broker_id)),
         ..HttpOptions::default()

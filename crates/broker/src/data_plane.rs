@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use common::IncarnationId;
-use coordinator_runtime::{GroupCollector, TransactionCollector};
 use data_dirs::DataDirs;
 use kafka_server::{BoundListener, Server, Services};
 use metadata_cache::{
@@ -11,11 +10,13 @@ use metadata_cache::{
 };
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use object_storage::StorageAddress;
-use prometheus_client::registry::Registry;
 use queues::QueueService;
-use record_service::RecordService;
+use record_service::{
+    RecordService,
+    holds::{self, HoldSource},
+};
 use replica_manager::{
-    JournalCollector, PartitionCollector, PartitionReconciler, Partitions, TieredStorage,
+    PartitionReconciler, Partitions, TieredStorage,
     directories::{
         DirectoryMonitor, DirectoryReconciler, DiskCheck, LogDir, LogDirs, ReplicaDirs, ReplicaMover,
     },
@@ -28,7 +29,6 @@ use runtime::{
     listen::BindError,
 };
 use schemas::{SchemaCache, SchemaService, SchemaValidator};
-use shares::ShareGroupCollector;
 
 use crate::{
     balancer::Balancer,
@@ -41,15 +41,16 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct DataPlane {
     pub(crate) directories: DirectoryMonitor,
-    server: Arc<Server>,
+    pub(crate) server: Arc<Server>,
     pub(crate) services: Services,
     pub(crate) records: Arc<RecordService>,
     pub(crate) jobs: Arc<QueueService>,
+    pub(crate) hold_sources: Vec<Arc<dyn HoldSource>>,
     pub(crate) schemas: Arc<SchemaService>,
     pub(crate) schema_cache: Arc<SchemaCache>,
     /// The memory for the bodies of REST requests.
     pub(crate) body_memory: Budget,
-    replication: ReplicationMetrics,
+    pub(crate) replication: ReplicationMetrics,
     listeners: Vec<BoundListener>,
 }
 
@@ -108,35 +109,26 @@ impl DataPlane {
         let shutdown = Shutdown::new();
         let records = Arc::new(RecordService::new(id, image, &services.partitions, http, &shutdown));
         let jobs = start_jobs(settings, tasks, image, &services, Arc::clone(&records));
+        let hold_sources: Vec<Arc<dyn HoldSource>> =
+            vec![Arc::clone(&services.shares) as _, Arc::clone(&jobs) as _];
+        holds::start_collection(tasks, &records, hold_sources.clone());
         let schema_cache = start_schema_cache(settings, tasks, image, http, &schemas);
         let validator = Box::new(SchemaValidator(Arc::clone(&schema_cache)));
         let server = Arc::new(Server::new(settings.kafka(), services.clone(), validator));
-        let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max());
+        let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max);
         Ok(Self {
             directories,
             server,
             services,
             records,
             jobs,
+            hold_sources,
             schemas,
             schema_cache,
             body_memory,
             replication,
             listeners,
         })
-    }
-
-    /// Adds the metrics of these parts to `/metrics`.
-    pub(crate) fn register_metrics(&self, registry: &mut Registry) {
-        self.server.register_metrics(registry);
-        registry.register_collector(Box::new(ShareGroupCollector(Arc::clone(&self.services.shares))));
-        registry.register_collector(Box::new(PartitionCollector(self.services.partitions.clone())));
-        registry
-            .register_collector(Box::new(JournalCollector(Arc::clone(self.services.partitions.services()))));
-        registry.register_collector(Box::new(GroupCollector(self.services.groups.clone())));
-        registry.register_collector(Box::new(TransactionCollector(self.services.transactions.clone())));
-        self.services.partitions.services().integrity().register(registry);
-        self.replication.register(registry);
     }
 
     /// Adds the pools of these parts to the metrics `dmq_pool_*`.

@@ -14,7 +14,7 @@
 //! - [`options`] and [`settings`]: the command line, and the settings derived from it.
 //! - [`listeners`]: the Kafka listeners, from `services.json` and the command line.
 //! - `embedded`: the broker of `dmq dev`, which shares its process.
-//! - [`metrics`]: broker-wide metrics.
+//! - `monitor`: the sources of `/metrics` and `/readyz`, with `metrics` and `readiness`.
 //! - `mirrors`: copies other clusters; `balancer`: balances the brokers automatically.
 
 mod audit;
@@ -26,9 +26,11 @@ mod data_plane;
 mod embedded;
 pub mod key_file;
 pub mod listeners;
-pub mod metrics;
+mod metrics;
 mod mirrors;
+mod monitor;
 pub mod options;
+mod readiness;
 mod services;
 pub mod settings;
 

@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use feature_state::MIRROR_FEATURES;
 use metadata_client::{HttpClient, HttpOptions, MetadataClient, MetadataClientOptions};
 use mirror::{
     Controllers,
@@ -74,7 +75,7 @@ impl MirrorHost {
             let work = async {
                 let http = HttpClient::new(http);
                 let metadata = MetadataClient::new(http.clone(), nodes, MetadataClientOptions::default());
-                run(&mirror, &owner, &Controllers { metadata, http }, None).await
+                run(MIRROR_FEATURES, &mirror, &owner, &Controllers { metadata, http }, None).await
             };
             match executor::block_on(1, stop.or(work)) {
                 Ok(Some(Ok(true))) => tracing::info!(event = "mirror.ended", %mirror, "mirroring has ended"),

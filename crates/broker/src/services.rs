@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use coordinator_runtime::{
-    CoordinatorMemory, CoordinatorTopic, Groups, JobQueues, MarkerSender, SchemaStore, ShareGroupStates,
-    ShareStateClient, TransactionVerifier, Transactions,
+    CoordinatorMemory, CoordinatorTopic, Groups, MarkerSender, TransactionVerifier, Transactions,
 };
 use kafka_client::ConnectionOptions;
 use kafka_server::Services;
@@ -13,12 +12,12 @@ use metadata_cache::{
     producer_ids::ProducerIds,
 };
 use metadata_client::{HttpClient, MetadataClient};
-use queues::{JobOwnerRules, QueueService};
+use queues::{JobOwnerRules, JobQueues, QueueService};
 use record_service::{Peers, RecordService};
 use replica_manager::Partitions;
 use runtime::{StartError, Tasks, budget::Budget};
-use schemas::{ClusterSource, SchemaCache, SchemaService};
-use shares::{DeadLetterTopics, OwnerRules, ShareManager, ShareServices};
+use schemas::{ClusterSource, SchemaCache, SchemaService, SchemaStore};
+use shares::{DeadLetterTopics, OwnerRules, ShareGroupStates, ShareManager, ShareServices, ShareStateClient};
 
 use crate::{client_rules, settings::Settings};
 
@@ -63,7 +62,7 @@ pub(crate) fn start_services(
     let states =
         ShareGroupStates::start(tasks, config(), image, &partitions, topic(settings.share_states_topic()));
     let client = ShareStateClient::new(broker_id, states.clone(), Arc::clone(image), connection("share"));
-    let denials = inherited_denials(settings, image, link, &metadata);
+    let denials = inherited_denials(image, link, &metadata);
     let dead_letters = DeadLetterTopics::new(
         config(),
         Arc::clone(image),
@@ -101,14 +100,14 @@ pub(crate) fn start_jobs(
     services: &Services,
     records: Arc<RecordService>,
 ) -> Arc<QueueService> {
-    let Services { link, metadata, partitions, shares, authorizer, quotas, .. } = services.clone();
-    let denials = inherited_denials(settings, image, &link, &metadata);
+    let Services { link, metadata, partitions, authorizer, quotas, .. } = services.clone();
+    let denials = inherited_denials(image, &link, &metadata);
     let topic =
         CoordinatorTopic::new(settings.broker_id, settings.jobs_topic(), Arc::clone(image), link, metadata);
     let rules = Arc::new(JobOwnerRules { authorizer, quotas: Arc::clone(&quotas) });
     let queues =
         JobQueues::start(tasks, partitions.services().config().clone(), image, &partitions, topic, rules);
-    QueueService::start(tasks, queues, records, shares, quotas, denials)
+    QueueService::start(tasks, queues, records, quotas, denials)
 }
 
 /// Starts the schema registry.
@@ -144,15 +143,9 @@ pub(crate) fn start_schema_cache(
 }
 
 fn inherited_denials(
-    settings: &Settings,
     image: &SharedImage,
     link: &ControllerHandle,
     metadata: &MetadataClient,
 ) -> InheritedDenials {
-    InheritedDenials {
-        mode: settings.security.authorization,
-        image: Arc::clone(image),
-        metadata: metadata.clone(),
-        proof: link.controller_proof(),
-    }
+    InheritedDenials { image: Arc::clone(image), metadata: metadata.clone(), proof: link.controller_proof() }
 }

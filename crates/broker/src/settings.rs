@@ -16,16 +16,19 @@ use http_api::RegisterBrokerRequest;
 use http_server::KnownHosts;
 use kafka_server::{KafkaLimits, KafkaSettings};
 use metadata_cache::broker_config::{BrokerConfig, InvalidBrokerConfig};
+use queues::JobQueues;
 use replica_manager::{PartitionSettings, directories::DirectoryOptions, replication::ReplicationOptions};
 use runtime::{
-    budget::{machine_memory, memory_headroom, memory_limit},
+    memory::{MemoryShare, machine_memory},
     open_files::{self, FileShares},
     services_json::{self, LoadError},
 };
+use schemas::SchemaStore;
 use settings::{
     broker_config,
-    services_json::{BrokerEntry, ClusterConfig, ListenerEntry, SecurityConfig, split_paths},
+    services_json::{BrokerEntry, BrokerTimings, ClusterConfig, ListenerEntry, SecurityConfig, split_paths},
 };
+use shares::ShareGroupStates;
 use thiserror::Error;
 
 use crate::{
@@ -39,15 +42,12 @@ const REPLICA_BYTES: usize = 12 << 10;
 
 /// Returns the memory for partitions by default. Buffers and the page cache need the rest.
 fn partition_bytes_max() -> usize {
-    (memory_headroom() / 8).min(machine_memory() / 4)
+    MemoryShare::Partitions.bytes().min(machine_memory() / 4)
 }
 
 /// Upper limit for the number of threads of one kind, regardless of the settings. The runtime has
 /// 512 threads for all blocking work.
 const THREADS_MAX: usize = 64;
-
-/// The lower bound of `remote.storage.cache.bytes`.
-const TIER_CACHE_BYTES_MIN: usize = 16 << 20;
 
 /// The settings of one broker.
 #[derive(Debug, Clone)]
@@ -79,13 +79,7 @@ pub struct Settings {
     pub more_data_dirs: Vec<PathBuf>,
     /// Base URLs of all metadata nodes.
     pub metadata_nodes: Vec<String>,
-    /// Interval between heartbeats to the controller.
-    pub heartbeat_interval: Duration,
-    /// The controller considers the broker dead if it sends no heartbeat for this long.
-    pub session_timeout: Duration,
-    pub request_timeout: Duration,
-    /// Interval at which the broker pulls metadata, even if it knows of no change.
-    pub metadata_refresh: Duration,
+    pub timings: BrokerTimings,
     /// How long a shutdown waits for other brokers to take over leadership of this broker's
     /// partitions.
     pub shutdown_timeout: Duration,
@@ -191,10 +185,7 @@ impl Settings {
             log_disk: Arc::new(RealDisk),
             simulated_store: None,
             metadata_nodes: config.metadata_urls(),
-            heartbeat_interval: config.broker.heartbeat,
-            session_timeout: config.broker.session_timeout,
-            request_timeout: config.broker.request_timeout,
-            metadata_refresh: config.broker.metadata_refresh,
+            timings: config.broker,
             shutdown_wait: Duration::from_millis(options.shutdown_wait_ms),
             shutdown_timeout: Duration::from_millis(options.controlled_shutdown_timeout_ms),
             delete_delay: Duration::from_millis(options.file_delete_delay_ms),
@@ -229,25 +220,22 @@ impl Settings {
 
     /// The options of the topic `__share_group_state`.
     pub fn share_states_topic(&self) -> TopicOptions {
-        TopicOptions::of_share_states(&self.config, self.brokers)
+        ShareGroupStates::topic_options(&self.config, self.brokers)
     }
 
     pub fn jobs_topic(&self) -> TopicOptions {
-        TopicOptions::of_jobs(&self.config, self.brokers)
+        JobQueues::topic_options(&self.config, self.brokers)
     }
 
     pub fn schemas_topic(&self) -> TopicOptions {
-        TopicOptions::of_schemas(&self.config, self.brokers)
+        SchemaStore::topic_options(&self.config, self.brokers)
     }
 
     /// The settings of the link to the controller.
     pub(crate) fn link(&self) -> LinkConfig {
         LinkConfig {
             broker_id: self.broker_id,
-            heartbeat_interval: self.heartbeat_interval,
-            session_timeout: self.session_timeout,
-            request_timeout: self.request_timeout,
-            metadata_refresh: self.metadata_refresh,
+            timings: self.timings,
             shutdown_timeout: self.shutdown_timeout,
         }
     }
@@ -255,8 +243,8 @@ impl Settings {
     pub fn partitions(&self) -> PartitionSettings {
         let config = &self.config;
         PartitionSettings {
-            session_timeout: self.session_timeout,
-            cache_bytes: config.get_within(broker_config::LOG_CACHE_BYTES, memory_limit() / 32),
+            session_timeout: self.timings.session_timeout,
+            cache_bytes: config.get_within(broker_config::LOG_CACHE_BYTES, MemoryShare::LogCache.bytes()),
             replica_lag_time_max: config.get(broker_config::REPLICA_LAG_TIME_MAX_MS),
             retention_check_interval: config.get(broker_config::LOG_RETENTION_CHECK_INTERVAL_MS),
             recovery_threads: config.get(broker_config::NUM_RECOVERY_THREADS_PER_DATA_DIR).min(THREADS_MAX),
@@ -271,8 +259,8 @@ impl Settings {
     /// no object store is configured.
     pub fn tier_storage(&self) -> Option<(String, usize)> {
         let url = self.config.get(broker_config::REMOTE_STORAGE_URL);
-        let fitting_bytes = (memory_limit() / 32).max(TIER_CACHE_BYTES_MIN);
-        let cache_bytes = self.config.get_within(broker_config::REMOTE_STORAGE_CACHE_BYTES, fitting_bytes);
+        let cache_bytes =
+            self.config.get_within(broker_config::REMOTE_STORAGE_CACHE_BYTES, MemoryShare::TierCache.bytes());
         (!url.is_empty()).then_some((url, cache_bytes))
     }
 
@@ -282,15 +270,15 @@ impl Settings {
             broker_id: self.broker_id,
             incarnation_id,
             delete_delay: self.delete_delay,
-            stray_check_interval: self.metadata_refresh,
+            stray_check_interval: self.timings.metadata_refresh,
         }
     }
 
     pub fn replication(&self) -> ReplicationOptions {
-        let options = ReplicationOptions::new(self.broker_id, self.session_timeout);
+        let options = ReplicationOptions::new(self.broker_id, self.timings.session_timeout);
         // A response of each other broker can be in memory.
         let leaders = self.brokers.saturating_sub(1).max(1);
-        let fitting_bytes = i32::try_from(memory_headroom() / 32 / leaders).unwrap_or(i32::MAX);
+        let fitting_bytes = i32::try_from(MemoryShare::Replication.bytes() / leaders).unwrap_or(i32::MAX);
         let response_bytes_max = fitting_bytes.clamp(1 << 20, options.response_bytes_max);
         ReplicationOptions { response_bytes_max, ..options }
     }
@@ -430,7 +418,7 @@ mod tests {
         assert_eq!((settings.listen_host.as_str(), settings.listen_port), ("localhost", 8082));
         assert_eq!(settings.metadata_nodes.len(), 3);
         assert_eq!(settings.rack.as_deref(), Some("b"));
-        assert!(settings.request_timeout <= settings.session_timeout / 2);
+        assert!(settings.timings.request_timeout <= settings.timings.session_timeout / 2);
     }
 
     #[test]

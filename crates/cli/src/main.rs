@@ -5,21 +5,25 @@ mod args;
 mod commands;
 mod kafka;
 mod suggestions;
-mod supervision;
 mod watch;
 
 use std::process::ExitCode;
 
 use clap::Parser as _;
 use cli_support::{connection, contexts, exit, output, security, services};
+use launcher::up::console::{is_console_process, run_console_process};
+use operations::leases::supervisor;
 
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    allocator::limit_arenas(runtime::budget::memory_limit());
-    if supervision::is_supervisor() {
-        return supervision::supervise();
+    allocator::limit_arenas(runtime::memory::threads_max());
+    if supervisor::is_supervisor() {
+        return supervisor::supervise().map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);
     }
     runtime::parent::die_with_parent();
+    if is_console_process() {
+        return run_console_process().unwrap_or_else(|failure| failure.report());
+    }
     output::highlight_on_terminals();
     match args::CommandLine::try_parse() {
         Ok(command_line) => command_line.run(),

@@ -12,6 +12,7 @@ mod rewrites;
 mod schemas;
 mod search;
 mod similar;
+mod words;
 
 use std::iter;
 
@@ -27,11 +28,12 @@ use self::{
     cluster_options::METADATA_PLACEHOLDER,
     corrections::{correct, correct_format, correct_hosts, correct_offset, correct_password, correct_search},
     equivalents::COMMANDS,
-    plans::{complete_trim, explain_plan, find_extra_names, is_topic},
+    plans::{PARTITION_OPTIONS, complete_trim, find_extra_names, is_topic},
     rewrites::{add_noun, repeat_for_names, rewrite},
     schemas::advise_on_schemas,
     search::add_search_results,
     similar::remove_dissimilar,
+    words::{is_name, is_valid, option_name, option_value, script_name},
 };
 use crate::{args::CommandLine, commands::produce::separator_in_format};
 
@@ -68,11 +70,11 @@ const RESET_POSITIONS: [(&str, &str); 5] = [
     ("--shift-by", "shift="),
 ];
 
+/// Explains a suggestion that changes nothing yet.
+const ADD_EXECUTE: &str = "it only shows its plan; add `--execute` to apply the plan at once";
+
 /// Options that other tools use to limit a reset to topics.
 const TOPIC_OPTIONS: [&str; 3] = ["--topic", "--topics", "-t"];
-
-/// Options that other tools use to limit a reset to partitions.
-const PARTITION_OPTIONS: [&str; 3] = ["--partition", "--partitions", "-p"];
 
 /// Options that a suggested command keeps if it accepts them.
 const KEPT_OPTIONS: [&str; 5] = ["--since", "--limit", "--watch", "--follow", "--dry-run"];
@@ -225,6 +227,13 @@ fn find_command(words: &[&str]) -> Option<String> {
     Some(keep_options(completed.unwrap_or(command), &rest))
 }
 
+/// Mentions `--execute`, if the suggested command needs it and accounts for all arguments.
+fn explain_plan(command: &str, words: &[&str]) -> Option<String> {
+    let has_plan = command.starts_with("dmq topic trim ") || command.starts_with("dmq group reset ");
+    let executed = find_command(&[words, &["--execute"]].concat())?;
+    (has_plan && executed == format!("{command} --execute")).then(|| ADD_EXECUTE.to_owned())
+}
+
 /// Whether `rest` starts with a verb of `dmq`, which is not a name: `topic config a --delete b`.
 fn starts_with_verb(words: &[&str], rest: &[&str]) -> bool {
     let [noun, verb, ..] = words else { return false };
@@ -362,11 +371,6 @@ fn is_reset_option(word: &str) -> bool {
         || name.trim_start_matches('-').starts_with(|char: char| char.is_ascii_digit())
 }
 
-/// Returns `--to` for `--to=5m`.
-fn option_name(word: &str) -> &str {
-    word.split_once('=').map_or(word, |(name, _)| name)
-}
-
 /// Returns the position for `group skip` and `group rewind`, which move in opposite directions.
 fn find_relative_position(words: &[&str]) -> Option<String> {
     let verb = *words.get(1)?;
@@ -409,12 +413,6 @@ fn find_reset_position(words: &[&str]) -> Option<String> {
     })
 }
 
-/// Whether `dmq` accepts the command, and it contains no shell metacharacters.
-fn is_valid(command: &str) -> bool {
-    let is_plain = |char: char| char.is_ascii_alphanumeric() || " ._-:,=+/".contains(char);
-    command.chars().all(is_plain) && CommandLine::try_parse_from(command.split(' ')).is_ok()
-}
-
 /// Returns the arguments without `dmq`'s global options. The value of `--entity-type` is placed
 /// after the command, so that patterns can match it: `kafka-configs.sh brokers --alter`.
 fn split_words(args: &[String]) -> Option<Vec<&str>> {
@@ -453,28 +451,11 @@ fn remove_pattern<'a>(words: &[&'a str], pattern: &str) -> Option<Vec<&'a str>> 
     Some(rest)
 }
 
-/// Returns `topics` for `kafka-topics.sh`.
-fn script_name(arg: &str) -> &str {
-    let name = arg.strip_prefix("kafka-").unwrap_or(arg);
-    name.strip_suffix(".sh").unwrap_or(name)
-}
-
 /// Returns the value of one of `options`, or else the first word of `rest`.
 fn find_name<'a>(words: &[&'a str], rest: &[&'a str], options: &[&str]) -> Option<&'a str> {
     let value = options.iter().find_map(|option| option_value(words, option));
     let first = rest.iter().find(|word| !OPTIONS_BEFORE_NAME.contains(word)).copied();
     value.or(first).map(|name| name.strip_prefix("User:").unwrap_or(name)).filter(|name| is_name(name))
-}
-
-/// Returns the value in `--option value` or `--option=value`.
-fn option_value<'a>(words: &[&'a str], option: &str) -> Option<&'a str> {
-    let assigned = words.iter().find_map(|word| word.strip_prefix(option)?.strip_prefix('='));
-    assigned.or_else(|| words.iter().skip_while(|word| **word != option).nth(1).copied())
-}
-
-fn is_name(arg: &str) -> bool {
-    let is_allowed = |char: char| char.is_ascii_alphanumeric() || matches!(char, '.' | '_' | '-');
-    !arg.is_empty() && !arg.starts_with('-') && arg.chars().all(is_allowed)
 }
 
 #[cfg(test)]

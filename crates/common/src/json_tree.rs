@@ -43,14 +43,6 @@ impl JsonTree {
         }
         is_plain(&self.0)
     }
-
-    /// Deserializes a field of type `Option<Value>`, with `#[serde(deserialize_with)]`.
-    ///
-    /// # Errors
-    /// Returns the errors of the deserializer.
-    pub fn optional<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-        Ok(Option::<Self>::deserialize(deserializer)?.map(|tree| tree.0))
-    }
 }
 
 impl<'de> Deserialize<'de> for JsonTree {

@@ -10,6 +10,7 @@
 //! | [`principal`] | users |
 //! | [`schemas`] | ids, formats and compatibility of schemas |
 //! | [`client_network`](fn@client_network) | the network of a client, for limits |
+//! | [`Now`], [`Token`], [`calls!`] | the time and the requests of a replicated state machine |
 //! | [`pool`] | fair shares of memory |
 //! | [`limits`] | the limits of a cluster |
 //! | [`back_off`] | the growing pause between retries |
@@ -29,6 +30,7 @@
 
 pub mod back_off;
 pub mod broker_key;
+mod calls;
 mod client_network;
 mod collect_tree;
 mod cow_map;
@@ -44,17 +46,21 @@ pub mod listener;
 pub mod model;
 pub mod mutant;
 pub mod node_name;
+mod now;
 pub mod offset;
 pub mod pool;
 pub mod principal;
 pub mod process_secret;
 pub mod schemas;
 mod split_mix64;
+mod string_id;
 pub mod text;
 pub mod topic_name;
+mod topic_summary;
 
 pub use back_off::BackOff;
 pub use broker_key::{Audience, BrokerKey, BrokerProof, BrokerPublicKey, ProvenBroker, VerifiedProofs};
+pub use calls::Token;
 pub use client_network::client_network;
 pub use collect_tree::CollectTree;
 pub use cow_map::CowMap;
@@ -74,8 +80,10 @@ pub use model::{
 };
 pub use mutant::Mutant;
 pub use node_name::{CertificateHolder, CertificateName, ClusterMember, NodeName};
+pub use now::Now;
 pub use offset::Offset;
 pub use principal::{Principal, PrincipalName};
 pub use process_secret::{ProcessSecret, SecretDigest};
 pub use split_mix64::SplitMix64;
 pub use topic_name::TopicName;
+pub use topic_summary::TopicSummary;

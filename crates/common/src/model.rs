@@ -155,6 +155,29 @@ impl Partition {
         let settled = self.settled_replicas();
         min_insync.needed(settled).min(settled)
     }
+
+    /// Returns how many members the ISR lacks. Replicas that a reassignment is adding are not
+    /// expected to be in sync.
+    #[inline]
+    pub fn missing_replicas(&self) -> usize {
+        self.settled_replicas().saturating_sub(self.isr.len())
+    }
+
+    /// Whether the ISR [lacks a replica](Self::missing_replicas).
+    #[inline]
+    pub fn is_under_replicated(&self) -> bool {
+        self.missing_replicas() > 0
+    }
+
+    /// Whether the ISR is too small for the high watermark to advance.
+    pub fn is_under_min_isr(&self, min_insync: MinInsyncReplicas) -> bool {
+        self.isr.len() < self.min_isr(min_insync)
+    }
+
+    /// Whether the partition has no leader.
+    pub fn is_offline(&self) -> bool {
+        self.leader.is_none()
+    }
 }
 
 /// The default for `min.insync.replicas`. It is capped at the partition's replica count.

@@ -16,8 +16,13 @@ use futures_util::future::BoxFuture;
 use http_api::{Livez, ProcessRole};
 use http_server::{HttpLimits, HttpServer, KnownHosts};
 use metadata_core::{State, command::FEATURE_LEVEL_MAX, kv::KeyValueStore};
-use runtime::{ShutdownReason, StartError, TaskKind, Tasks, budget::PoolCollector, clock, open_files};
-use settings::services_json::{BrokerEntry, ClusterConfig, DatabaseUrl, MetadataNodeEntry, SecurityConfig};
+use runtime::{
+    ShutdownReason, StartError, TaskKind, Tasks, budget::PoolCollector, clock, memory::MemoryShare,
+    open_files,
+};
+use settings::services_json::{
+    BrokerEntry, BrokerTimings, ClusterConfig, DatabaseUrl, MetadataNodeEntry, SecurityConfig,
+};
 use tokio::time::Instant;
 use transport::Listener;
 use uuid::Uuid;
@@ -107,13 +112,7 @@ struct NodeConfig {
     /// All metadata nodes in `services.json` with their URLs, including this one.
     founders: BTreeMap<NodeId, String>,
     timings: Timings,
-    /// A broker is fenced if it sends no heartbeat for this long.
-    session_timeout: Duration,
-    /// How often leadership is moved back to the preferred leaders. Zero disables this.
-    leader_rebalance: Duration,
-    /// How long a preferred leader must be reachable and in sync before it leads again. `None`
-    /// selects the default for each broker.
-    leader_return_delay: Option<Duration>,
+    broker_timings: BrokerTimings,
     /// The brokers in `services.json`.
     brokers: Vec<BrokerEntry>,
     /// Encryption of all connections.
@@ -134,9 +133,7 @@ impl NodeConfig {
             database: node.database.clone(),
             founders: founders(config),
             timings: timings(config),
-            session_timeout: config.broker.session_timeout,
-            leader_rebalance: config.broker.leader_rebalance,
-            leader_return_delay: config.broker.leader_return_delay,
+            broker_timings: config.broker,
             brokers: config.brokers.clone(),
             security: config.security.clone(),
             replication_factor_cap: None,
@@ -366,9 +363,7 @@ impl Node {
             };
             let consensus = Consensus::start(consensus_config, store.clone(), &opened, tasks).await?;
             let controller_config = ControllerConfig {
-                session_timeout: config.session_timeout,
-                leader_rebalance: config.leader_rebalance,
-                leader_return_delay: config.leader_return_delay,
+                timings: config.broker_timings,
                 configured_brokers: config.brokers.clone(),
                 replication_factor_cap: config.replication_factor_cap,
             };
@@ -434,7 +429,11 @@ fn http_server(consensus: &Consensus) -> HttpServer {
 /// The limits of the REST API. Some file descriptors are reserved for the database and for
 /// connections to other nodes.
 fn http_limits() -> HttpLimits {
-    HttpLimits::within(open_files::connections_max(open_files::limit()), runtime::budget::memory_limit() / 4)
+    HttpLimits::within(
+        open_files::connections_max(open_files::limit()),
+        MemoryShare::NodeConnections,
+        MemoryShare::NodeResponses,
+    )
 }
 
 /// Starts the task that writes to the database.

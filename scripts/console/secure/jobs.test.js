@@ -1,15 +1,34 @@
 /** Queues, new jobs and schedules. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, settle, useSecureCluster, visit } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  addUser,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  refusal,
+  row,
+  runFormCommand,
+  settle,
+  useSecureCluster,
+  visit,
+} = require('./support.js');
 
 useSecureCluster();
 
 /** Fills the open form. The keys are labels. */
 async function fill(page, values) {
   for (const [label, value] of Object.entries(values)) {
-    const field = page.locator('dialog[open] label').filter({ has: page.getByText(label, { exact: true }) }).locator('input, textarea, select');
-    if (await field.evaluate(element => element.tagName) === 'SELECT') await field.selectOption(value);
+    const field = page
+      .locator('dialog[open] label')
+      .filter({ has: page.getByText(label, { exact: true }) })
+      .locator('input, textarea, select');
+    if ((await field.evaluate(element => element.tagName)) === 'SELECT') await field.selectOption(value);
     else await field.fill(value);
   }
 }
@@ -38,7 +57,11 @@ test('an administrator creates a queue and adds jobs', async () => {
   await row('form').waitFor();
   for (const id of ['dmq', 'curl', 'form']) {
     const job = await call(`/api/v1/queues/jobs-mail/jobs/${id}`);
-    assert.deepEqual([job.state, job.priority, job.bodyBytes, Math.round((job.runAt - job.enqueuedAt) / 3_600_000)], ['scheduled', 7, body.length, 2], id);
+    assert.deepEqual(
+      [job.state, job.priority, job.bodyBytes, Math.round((job.runAt - job.enqueuedAt) / 3_600_000)],
+      ['scheduled', 7, body.length, 2],
+      id,
+    );
   }
 
   await visit('/jobs');
@@ -55,7 +78,13 @@ test('an administrator creates, lists and deletes schedules', async () => {
   const page = await logIn(ADMIN, '/jobs/jobs-reports?tab=schedules');
   await page.getByText('There are no schedules.').waitFor();
   await button('Create a schedule…').click();
-  await fill(page, { Name: 'daily', 'Cron expression': '0 9 * * MON-FRI', 'Time zone': 'Europe/Berlin', Body: 'report', Priority: '2' });
+  await fill(page, {
+    Name: 'daily',
+    'Cron expression': '0 9 * * MON-FRI',
+    'Time zone': 'Europe/Berlin',
+    Body: 'report',
+    Priority: '2',
+  });
   for (const program of ['dmq', 'curl']) await runFormCommand(page, program);
   await button('Create').click();
   await row('0 9 * * MON-FRI Europe/Berlin').waitFor();
@@ -71,7 +100,10 @@ test('an administrator creates, lists and deletes schedules', async () => {
   await row('daily').getByRole('button').click();
   await button('Delete').click();
   await row('daily').waitFor({ state: 'detached' });
-  assert.deepEqual((await call('/api/v1/queues/jobs-reports/schedules')).map(it => it.name), ['often']);
+  assert.deepEqual(
+    (await call('/api/v1/queues/jobs-reports/schedules')).map(it => it.name),
+    ['often'],
+  );
 });
 
 test('users see the permission that they lack', async () => {
@@ -91,7 +123,10 @@ test('users see the permission that they lack', async () => {
   const viewer = await logIn('jobs-viewer', '/jobs/jobs-private?tab=schedules');
   await refusal(viewer, 'Read');
   await checkPage(viewer, 'refused schedules');
-  for (const [open, values, submit] of [['Add a job…', {}, 'Add'], ['Create a schedule…', { Name: 'x', 'Cron expression': '@daily' }, 'Create']]) {
+  for (const [open, values, submit] of [
+    ['Add a job…', {}, 'Add'],
+    ['Create a schedule…', { Name: 'x', 'Cron expression': '@daily' }, 'Create'],
+  ]) {
     await button(open).click();
     await fill(viewer, { ...values, Body: 'x' });
     await button(submit).click();

@@ -4,16 +4,40 @@ const { spawn } = require('node:child_process');
 const { once } = require('node:events');
 const { createInterface } = require('node:readline');
 const { after, before, test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  addUser,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  refusal,
+  row,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+} = require('./support.js');
 
-const MIRRORS = '/api/v1/mirrors', TOPIC = 'mirrors-orders';
-let source, restUrl;
+const MIRRORS = '/api/v1/mirrors';
+const TOPIC = 'mirrors-orders';
+let source;
+let restUrl;
 
 async function sendToSource(path, body) {
-  const response = await fetch(path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+  const response = await fetch(path, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  });
   assert.ok(response.ok, await response.text());
 }
-const produce = number => sendToSource(`${restUrl}/api/v1/topics/${TOPIC}/records`, { records: Array(number).fill({ value: 'order' }) });
+const produce = number =>
+  sendToSource(`${restUrl}/api/v1/topics/${TOPIC}/records`, { records: Array(number).fill({ value: 'order' }) });
 
 useSecureCluster();
 before(async () => {

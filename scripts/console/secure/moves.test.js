@@ -1,10 +1,30 @@
 /** The page Moves: plans, a real rebalance, its cancellation, and cordons. */
 const assert = require('node:assert/strict');
 const { before, test } = require('node:test');
-const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, loginOf, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  loginOf,
+  refusal,
+  row,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+  visit,
+} = require('./support.js');
 
-const MOVES = '/api/v1/moves', RATE = 'follower.replication.throttled.rate';
-const TOPIC = 'moves-skewed', PARTITIONS = 6;
+const MOVES = '/api/v1/moves';
+const RATE = 'follower.replication.throttled.rate';
+const TOPIC = 'moves-skewed';
+const PARTITIONS = 6;
 
 useSecureCluster();
 before(async () => {
@@ -13,7 +33,8 @@ before(async () => {
   await settle();
   // A throttled replica copies the first megabytes at once.
   const input = `${'x'.repeat(200_000)}\n`.repeat(20);
-  for (let partition = 0; partition < PARTITIONS; partition++) dmq(['produce', TOPIC, '--partition', String(partition)], { input });
+  for (let partition = 0; partition < PARTITIONS; partition++)
+    dmq(['produce', TOPIC, '--partition', String(partition)], { input });
 });
 
 const form = page => page.locator('dialog[open]');
@@ -28,8 +49,13 @@ test('a rebalance shows its plan and its progress, and can be canceled', async (
   const page = await logIn(ADMIN, '/brokers');
   await button('Rebalance…').click();
   await form(page).getByLabel('Throttle').fill('1KB/s');
-  await form(page).getByText(/partitions? will change.*at most 1 kB\/s/).waitFor();
-  await form(page).locator('tr', { hasText: /^101.*→/ }).first().waitFor();
+  await form(page)
+    .getByText(/partitions? will change.*at most 1 kB\/s/)
+    .waitFor();
+  await form(page)
+    .locator('tr', { hasText: /^101.*→/ })
+    .first()
+    .waitFor();
   await form(page).getByText('dmq cluster rebalance --throttle 1KB/s').waitFor();
   await checkPage(page, 'the plan');
   await submit(page, 'Rebalance');
@@ -39,7 +65,11 @@ test('a rebalance shows its plan and its progress, and can be canceled', async (
   await checkPage(page, 'a running rebalance');
 
   for (const method of ['POST', 'DELETE']) {
-    const refused = await fetch(process.env.CONSOLE + MOVES, { method, headers: { 'content-type': 'application/json', ...loginOf(GUEST) }, body: method === 'POST' ? '{}' : undefined });
+    const refused = await fetch(process.env.CONSOLE + MOVES, {
+      method,
+      headers: { 'content-type': 'application/json', ...loginOf(GUEST) },
+      body: method === 'POST' ? '{}' : undefined,
+    });
     assert.equal((await refused.json()).code, 'PERMISSION_DENIED');
   }
   assert.equal((await call(MOVES)).run.endedAt, null, 'another user cannot stop the run');
@@ -84,7 +114,9 @@ test('a rebalance spreads the replicas and removes its throttle', async () => {
 test('an impossible drain is explained, and a cordon is set and removed', async () => {
   const page = await logIn(ADMIN, '/brokers/103');
   await button('Drain…').click();
-  await form(page).getByText(/broker 103 cannot be drained.*start another broker first/).waitFor();
+  await form(page)
+    .getByText(/broker 103 cannot be drained.*start another broker first/)
+    .waitFor();
   await page.keyboard.press('Escape');
   await button('Cordon…').click();
   await submit(page, 'Cordon');

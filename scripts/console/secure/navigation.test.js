@@ -1,7 +1,17 @@
 /** The login, and the ways to reach the pages. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, PHONE, button, checkPage, logIn, newPage, passwordOf, useSecureCluster } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  PHONE,
+  button,
+  checkPage,
+  logIn,
+  newPage,
+  passwordOf,
+  useSecureCluster,
+} = require('./support.js');
 
 useSecureCluster();
 

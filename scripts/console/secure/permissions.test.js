@@ -1,15 +1,36 @@
 /** Permissions, quotas and the audit log. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, addUser, button, call, checkPage, dmq, headline, logIn, loginOf, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
+const {
+  ADMIN,
+  addUser,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  loginOf,
+  row,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+} = require('./support.js');
 
 const { CONSOLE } = process.env;
 
 useSecureCluster();
 
-const aclsOf = async user => (await call(`/api/v1/metadata/acls?principal=User:${user}`)).acls.map(({ principal, ...acl }) => acl);
-const produceAs = (user, topic, value) => fetch(`${CONSOLE}/api/v1/topics/${topic}/records`,
-  { method: 'POST', headers: { ...loginOf(user), 'content-type': 'application/json' }, body: JSON.stringify({ records: [{ value }] }) });
+const aclsOf = async user =>
+  (await call(`/api/v1/metadata/acls?principal=User:${user}`)).acls.map(({ principal, ...acl }) => acl);
+const produceAs = (user, topic, value) =>
+  fetch(`${CONSOLE}/api/v1/topics/${topic}/records`, {
+    method: 'POST',
+    headers: { ...loginOf(user), 'content-type': 'application/json' },
+    body: JSON.stringify({ records: [{ value }] }),
+  });
 
 test('the form and both of its commands add the same ACLs', async () => {
   const page = await logIn(ADMIN, '/permissions');
@@ -59,7 +80,8 @@ test('a refusal in the audit log leads to the rule that decides', async () => {
   await headline(/^\d+ refusals? in the last 24h/);
   for (const text of await page.locator('main tbody tr').allTextContents()) assert.match(text, /acl-bob.*Refused/s);
   await checkPage(page, 'the audit log');
-  for (const program of ['dmq', 'curl']) assert.match(await runPageCommand(page, program), /missing Write permission on Topic `acl-payroll`/);
+  for (const program of ['dmq', 'curl'])
+    assert.match(await runPageCommand(page, program), /missing Write permission on Topic `acl-payroll`/);
   await page.getByLabel('Until').fill('2020-01-01 12:00');
   await headline(/^No entries in the 24h before 2020-01-01/);
   await page.getByLabel('Until').fill('');
@@ -72,7 +94,9 @@ test('a refusal in the audit log leads to the rule that decides', async () => {
   await page.getByText('This ACL decides: acl-bob may not write to the topic acl-payroll.').waitFor();
   assert.match(await runPageCommand(page, 'dmq'), /^no: acl-bob may not write/);
   await page.getByLabel('Name').fill('acl-orders');
-  await page.getByText('This ACL decides: users with the role acl-writers may write to topics that begin with acl-.').waitFor();
+  await page
+    .getByText('This ACL decides: users with the role acl-writers may write to topics that begin with acl-.')
+    .waitFor();
   await headline('Yes, this is allowed.');
   await checkPage(page, 'why');
   await page.getByLabel('User').fill(ADMIN);
@@ -84,11 +108,22 @@ test('the pages of the audit log have no gaps', async () => {
   await addUser('acl-busy');
   for (let i = 0; i < 110; i++) {
     const principal = 'User:acl-many';
-    const body = { remove: [{ principal }], add: [{ principal, resourceType: 'TOPIC', resourceName: `acl-many-${i}`, operation: 'READ', permission: 'ALLOW' }] };
-    const response = await fetch(`${CONSOLE}/api/v1/metadata/acls`, { method: 'POST', headers: { ...loginOf('acl-busy'), 'content-type': 'application/json' }, body: JSON.stringify(body) });
+    const body = {
+      remove: [{ principal }],
+      add: [
+        { principal, resourceType: 'TOPIC', resourceName: `acl-many-${i}`, operation: 'READ', permission: 'ALLOW' },
+      ],
+    };
+    const response = await fetch(`${CONSOLE}/api/v1/metadata/acls`, {
+      method: 'POST',
+      headers: { ...loginOf('acl-busy'), 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    });
     assert.ok(response.ok, await response.text());
   }
-  await until('/api/v1/lists/audit?user=acl-busy&kind=changes', ({ entries }) => entries[0]?.message.includes('acl-many-109'));
+  await until('/api/v1/lists/audit?user=acl-busy&kind=changes', ({ entries }) =>
+    entries[0]?.message.includes('acl-many-109'),
+  );
   const page = await logIn(ADMIN, '/audit?user=acl-busy&kind=changes');
   await headline('At least 100 entries in the last 24h.');
   await button('Search older entries').click();
@@ -99,11 +134,15 @@ test('a quota is set with a unit, throttles a client and is removed', async () =
   dmq(['topic', 'create', 'acl-bulk']);
   dmq(['allow', 'acl-bulk', 'produce', 'acl-bulk']);
   await addUser('acl-bulk');
-  const limits = async () => (await call('/api/v1/metadata/quotas')).quotas.find(it => it.entity.user === 'acl-bulk')?.limits;
+  const limits = async () =>
+    (await call('/api/v1/metadata/quotas')).quotas.find(it => it.entity.user === 'acl-bulk')?.limits;
   const page = await logIn(ADMIN, '/quotas');
   await button('Set a quota…').click();
   await page.getByLabel(/^User/).fill('acl-bulk');
-  for (const [program, text, value] of [['dmq', '2MiB/s', 2 << 20], ['curl', '3MB/s', 3e6]]) {
+  for (const [program, text, value] of [
+    ['dmq', '2MiB/s', 2 << 20],
+    ['curl', '3MB/s', 3e6],
+  ]) {
     await page.getByLabel(/^Limit/).fill(text);
     await runFormCommand(page, program);
     assert.deepEqual(await limits(), { producer_byte_rate: value });

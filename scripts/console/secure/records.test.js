@@ -1,7 +1,21 @@
 /** The produce form and the search of records. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, button, checkPage, dmq, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  button,
+  checkPage,
+  dmq,
+  logIn,
+  refusal,
+  row,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+} = require('./support.js');
 
 useSecureCluster();
 
@@ -10,7 +24,12 @@ async function createTopic(name) {
   await settle();
   await until(`/api/v1/topics/${name}/partitions/0/records`, page => page.records);
 }
-const contentsOf = topic => dmq(['consume', topic, '--json']).trim().split('\n').map(JSON.parse).map(({ key, value, headers }) => ({ key, value, headers }));
+const contentsOf = topic =>
+  dmq(['consume', topic, '--json'])
+    .trim()
+    .split('\n')
+    .map(JSON.parse)
+    .map(({ key, value, headers }) => ({ key, value, headers }));
 
 test('the produce form and its commands write the same record with headers', async () => {
   await createTopic('records-form');
@@ -28,7 +47,10 @@ test('the produce form and its commands write the same record with headers', asy
   await runFormCommand(page, 'curl');
   await form.getByRole('button', { name: 'Produce', exact: true }).click();
   await page.getByText('Written to records-form, partition 0, offset 2.').waitFor();
-  const headers = [{ key: 'source', value: 'web shop' }, { key: 'query', value: "a='b'" }];
+  const headers = [
+    { key: 'source', value: 'web shop' },
+    { key: 'query', value: "a='b'" },
+  ];
   assert.deepEqual(contentsOf('records-form'), Array(3).fill({ key: 'user:7', value: '{"total":\n 12.50}', headers }));
 
   await page.goto('/topics/records-form?partition=0&offset=2');
@@ -43,7 +65,9 @@ test('the produce form and its commands write the same record with headers', asy
 test('the histogram shows where the matches are, and what is not searched', async () => {
   await createTopic('records-search');
   const start = Date.now() - 3_600_000;
-  const lines = Array.from({ length: 10_000 }, (_, n) => JSON.stringify({ value: { n, state: n === 2550 ? 'lost' : 'paid' }, timestamp: start + n * 100 }));
+  const lines = Array.from({ length: 10_000 }, (_, n) =>
+    JSON.stringify({ value: { n, state: n === 2550 ? 'lost' : 'paid' }, timestamp: start + n * 100 }),
+  );
   dmq(['produce', 'records-search', '--json'], { input: lines.join('\n') });
   const page = await logIn(ADMIN, '/topics/records-search');
   const find = async text => {
@@ -51,10 +75,16 @@ test('the histogram shows where the matches are, and what is not searched', asyn
     await button('Search').click();
   };
   /** Waits until this kind of bar is drawn at exactly these positions. */
-  const hasBars = (kind, first, last) => page.waitForFunction(({ kind, first, last }) => {
-    const bars = [...(document.querySelector(`.histogram .${kind}`)?.getAttribute('d') ?? '').matchAll(/M(\d+)/g)].map(([, x]) => Math.floor(x / 10));
-    return bars[0] === first && bars.at(-1) === last;
-  }, { kind, first, last });
+  const hasBars = (kind, first, last) =>
+    page.waitForFunction(
+      ({ kind, first, last }) => {
+        const bars = [
+          ...(document.querySelector(`.histogram .${kind}`)?.getAttribute('d') ?? '').matchAll(/M(\d+)/g),
+        ].map(([, x]) => Math.floor(x / 10));
+        return bars[0] === first && bars.at(-1) === last;
+      },
+      { kind, first, last },
+    );
 
   await find('lost');
   await page.getByText('Searched 10,000 of 10,000 offsets').waitFor();
@@ -76,7 +106,10 @@ test('a user without permissions learns which one producing needs', async () => 
   const page = await logIn(GUEST);
   await page.keyboard.press('Control+k');
   await page.keyboard.type('Produce a record');
-  await page.getByRole('option', { name: /Produce a record/ }).first().click();
+  await page
+    .getByRole('option', { name: /Produce a record/ })
+    .first()
+    .click();
   const form = page.getByRole('dialog', { name: 'Produce a record' });
   await form.getByLabel('Topic').fill('records-form');
   await form.getByLabel('Value').fill('x');

@@ -1,13 +1,39 @@
 /** The page Schemas, and records that are decoded with their schemas. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runPageCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  addUser,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  refusal,
+  row,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+  visit,
+} = require('./support.js');
 
-const REGISTRY = '/api/v1/registry', TOPIC = 'schemas-orders', SUBJECT = `${TOPIC}-value`;
+const REGISTRY = '/api/v1/registry';
+const TOPIC = 'schemas-orders';
+const SUBJECT = `${TOPIC}-value`;
 const pageOf = subject => `/schemas?subject=${encodeURIComponent(subject)}`;
-const register = (subject, schema, schemaType) => call(`${REGISTRY}/subjects/${encodeURIComponent(subject)}/versions`, { schema: JSON.stringify(schema), schemaType });
+const register = (subject, schema, schemaType) =>
+  call(`${REGISTRY}/subjects/${encodeURIComponent(subject)}/versions`, { schema: JSON.stringify(schema), schemaType });
 const order = (scale, ...fields) => ({
-  type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }, { name: 'total', type: { type: 'bytes', logicalType: 'decimal', precision: 9, scale } }, ...fields],
+  type: 'record',
+  name: 'Order',
+  fields: [
+    { name: 'id', type: 'long' },
+    { name: 'total', type: { type: 'bytes', logicalType: 'decimal', precision: 9, scale } },
+    ...fields,
+  ],
 });
 
 useSecureCluster();
@@ -21,13 +47,31 @@ test('an empty registry explains how it gets schemas', async () => {
 
 test('records are decoded and searched as JSON, or shown as bytes with the reason', async () => {
   const { id } = await register(SUBJECT, order(2));
-  dmq(['topic', 'create', TOPIC, '-p', '1', '-c', 'confluent.value.schema.validation=true', '-c', 'schema.validation.mode=report']);
+  dmq([
+    'topic',
+    'create',
+    TOPIC,
+    '-p',
+    '1',
+    '-c',
+    'confluent.value.schema.validation=true',
+    '-c',
+    'schema.validation.mode=report',
+  ]);
   await settle();
-  dmq(['produce', TOPIC, '--schema', SUBJECT], { input: '{"id":9007199254740993,"total":"19.90"}\n{"id":2,"total":"5.00"}\n' });
-  await call(`/api/v1/topics/${TOPIC}/records`, { records: [{ value: { base64: Buffer.from([0, 0, 0, 0, id, 0x80]).toString('base64') } }] });
-  await until(`/api/v1/topics/${TOPIC}/partitions/0/records?offset=earliest&format=decoded`, ({ records }) => records.length === 3 && records[0].valueFormat === 'decoded');
+  dmq(['produce', TOPIC, '--schema', SUBJECT], {
+    input: '{"id":9007199254740993,"total":"19.90"}\n{"id":2,"total":"5.00"}\n',
+  });
+  await call(`/api/v1/topics/${TOPIC}/records`, {
+    records: [{ value: { base64: Buffer.from([0, 0, 0, 0, id, 0x80]).toString('base64') } }],
+  });
+  await until(
+    `/api/v1/topics/${TOPIC}/partitions/0/records?offset=earliest&format=decoded`,
+    ({ records }) => records.length === 3 && records[0].valueFormat === 'decoded',
+  );
 
-  const page = await logIn(ADMIN, `/topics/${TOPIC}`), panel = page.getByRole('complementary', { name: 'Record' });
+  const page = await logIn(ADMIN, `/topics/${TOPIC}`);
+  const panel = page.getByRole('complementary', { name: 'Record' });
   await page.getByText('Validation mode report: brokers accept and report values').waitFor();
   await row('Not decoded').click();
   await panel.getByText(/^Not decoded: .*Order\.id/).waitFor();
@@ -53,9 +97,11 @@ test('records are decoded and searched as JSON, or shown as bytes with the reaso
 
 /** sr#1446, sr#1874: subjects with a slash. */
 test('two versions are compared with their findings', async () => {
-  const subject = 'schemas/shop/order.avsc', config = `${REGISTRY}/config/${encodeURIComponent(subject)}`;
+  const subject = 'schemas/shop/order.avsc';
+  const config = `${REGISTRY}/config/${encodeURIComponent(subject)}`;
   await call(config, { compatibility: 'NONE' }, 'PUT');
-  for (const schema of [order(2), order(4), order(4, { name: 'currency', type: 'string' })]) await register(subject, schema);
+  for (const schema of [order(2), order(4), order(4, { name: 'currency', type: 'string' })])
+    await register(subject, schema);
   await call(config, { compatibility: 'BACKWARD' }, 'PUT');
 
   const page = await logIn(ADMIN, '/schemas');

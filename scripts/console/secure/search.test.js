@@ -17,31 +17,89 @@ async function find(page, text, name, kind) {
 test('the search finds everything that has a name, and reads nothing before it opens', async t => {
   await addUser('find-user');
   for (const command of [
-    'topic create find-topic', 'topic create find-gone', 'topic delete find-gone', 'role add find-role find-user', 'token create find-user find-token',
-    'quota set --client-id find-quota request_percentage=90', 'kv put Find/key 1', 'job add find-queue 1 --create', 'job schedule find-queue find-schedule --every 24h',
-  ]) dmq(command.split(' '));
+    'topic create find-topic',
+    'topic create find-gone',
+    'topic delete find-gone',
+    'role add find-role find-user',
+    'token create find-user find-token',
+    'quota set --client-id find-quota request_percentage=90',
+    'kv put Find/key 1',
+    'job add find-queue 1 --create',
+    'job schedule find-queue find-schedule --every 24h',
+  ])
+    dmq(command.split(' '));
   t.after(() => dmq(['quota', 'delete', '--client-id', 'find-quota']));
   await settle();
-  const consumer = spawn('kcat', ['-F', `${process.env.CLUSTER_DIR}/data/security/librdkafka.conf`, '-X', 'client.id=find-client', '-G', 'find-group', 'find-topic'], { stdio: 'ignore' });
+  const consumer = spawn(
+    'kcat',
+    [
+      '-F',
+      `${process.env.CLUSTER_DIR}/data/security/librdkafka.conf`,
+      '-X',
+      'client.id=find-client',
+      '-G',
+      'find-group',
+      'find-topic',
+    ],
+    { stdio: 'ignore' },
+  );
   t.after(() => consumer.kill('SIGKILL'));
-  const producer = spawn('kcat', ['-F', `${process.env.CLUSTER_DIR}/data/security/librdkafka.conf`, '-X', 'transactional.id=find-transaction', '-P', '-t', 'find-topic'], { stdio: ['pipe', 'ignore', 'ignore'] });
+  const producer = spawn(
+    'kcat',
+    [
+      '-F',
+      `${process.env.CLUSTER_DIR}/data/security/librdkafka.conf`,
+      '-X',
+      'transactional.id=find-transaction',
+      '-P',
+      '-t',
+      'find-topic',
+    ],
+    { stdio: ['pipe', 'ignore', 'ignore'] },
+  );
   t.after(() => producer.kill('SIGKILL'));
   await until('/api/v1/find?filter=find-', found => found.length === 2);
   await until('/api/v1/connections', ({ clients }) => clients.some(it => it.client.clientId === 'find-client'));
   await until('/api/v1/transactional-ids?filter=find-', ({ transactions }) => transactions.length);
 
-  const urls = [], page = await logIn(ADMIN, '/', {
+  const urls = [];
+  const page = await logIn(ADMIN, '/', {
     // A real mirror would need a second cluster.
-    '/api/v1/kv/keys?prefix=_mirrors*': route => route.fulfill({ json: { keys: [{ key: '_mirrors/definitions/find-mirror' }] } }),
+    '/api/v1/kv/keys?prefix=_mirrors*': route =>
+      route.fulfill({ json: { keys: [{ key: '_mirrors/definitions/find-mirror' }] } }),
   });
-  assert.deepEqual(await page.evaluate(() => performance.getEntriesByType('resource').map(it => it.name).filter(url => /\/api\/v1\/(metadata\/(users|quotas|deleted-topics)|kv\/keys|settings)/.test(url))), []);
+  assert.deepEqual(
+    await page.evaluate(() =>
+      performance
+        .getEntriesByType('resource')
+        .map(it => it.name)
+        .filter(url => /\/api\/v1\/(metadata\/(users|quotas|deleted-topics)|kv\/keys|settings)/.test(url)),
+    ),
+    [],
+  );
   page.on('request', request => urls.push(request.url()));
   await page.keyboard.press('Control+k');
   for (const [name, kind] of [
-    ['find-topic', 'topic'], ['find-group', 'group'], ['102', 'broker'], ['2', 'metadata node'], ['find-queue', 'queue'], ['find-schedule', 'schedule of find-queue'],
-    ['Find/key', 'key'], ['find-client', 'client'], ['find-user', 'user'], ['find-token', 'token of find-user'], ['find-role', 'role'], ['client find-quota', 'quota'],
-    ['log.retention.ms', 'broker setting'], ['find-transaction', 'transaction'], ['find-mirror', 'mirror'], ['find-gone', 'deleted topic'], ['Audit log', 'page'], ['Add a user', 'action'],
-  ]) await find(page, name, name, kind);
+    ['find-topic', 'topic'],
+    ['find-group', 'group'],
+    ['102', 'broker'],
+    ['2', 'metadata node'],
+    ['find-queue', 'queue'],
+    ['find-schedule', 'schedule of find-queue'],
+    ['Find/key', 'key'],
+    ['find-client', 'client'],
+    ['find-user', 'user'],
+    ['find-token', 'token of find-user'],
+    ['find-role', 'role'],
+    ['client find-quota', 'quota'],
+    ['log.retention.ms', 'broker setting'],
+    ['find-transaction', 'transaction'],
+    ['find-mirror', 'mirror'],
+    ['find-gone', 'deleted topic'],
+    ['Audit log', 'page'],
+    ['Add a user', 'action'],
+  ])
+    await find(page, name, name, kind);
   assert.equal(urls.filter(url => url.endsWith('/metadata/users')).length, 1);
   await find(page, 'find', 'find-topic', 'topic');
   await checkPage(page, 'the search');
@@ -52,7 +110,8 @@ test('the search finds everything that has a name, and reads nothing before it o
 
 test('keys after the first ones are found by their beginning', async () => {
   const page = await logIn(ADMIN, '/', {
-    '/api/v1/kv/keys?limit=*': route => route.fulfill({ json: { keys: Array.from({ length: 200 }, (_, i) => ({ key: `a/${i}` })) } }),
+    '/api/v1/kv/keys?limit=*': route =>
+      route.fulfill({ json: { keys: Array.from({ length: 200 }, (_, i) => ({ key: `a/${i}` })) } }),
   });
   await call('/api/v1/kv/keys/find/Late', { value: 1 }, 'PUT');
   await page.keyboard.press('Control+k');
@@ -61,7 +120,10 @@ test('keys after the first ones are found by their beginning', async () => {
 });
 
 test('a source that fails, hangs or is refused does not affect the others', async () => {
-  const page = await logIn(ADMIN, '/', { '/api/v1/metadata/quotas': route => route.abort(), '/api/v1/connections': () => {} });
+  const page = await logIn(ADMIN, '/', {
+    '/api/v1/metadata/quotas': route => route.abort(),
+    '/api/v1/connections': () => {},
+  });
   await page.keyboard.press('Control+k');
   await find(page, GUEST, GUEST, 'user');
   await page.getByText(/The search has failed for .*quotas/).waitFor();

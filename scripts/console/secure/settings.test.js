@@ -1,7 +1,24 @@
 /** Settings with their sources, their changes in the timeline, and deleted topics. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster, visit } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  refusal,
+  row,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+  visit,
+} = require('./support.js');
 
 useSecureCluster();
 
@@ -9,8 +26,12 @@ const TOPICS = '/api/v1/metadata/topics';
 const createTopic = topicName => call(TOPICS, { topicName, numPartitions: 2, replicationFactor: 3 });
 const submit = (page, name) => page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
 /** Waits until the table has this value and source. */
-const setting = (page, name, value, source) => page.locator('.settings tr', { has: page.getByText(name, { exact: true }) })
-  .filter({ has: page.getByText(value, { exact: true }) }).filter({ has: page.getByRole('cell', { name: source, exact: true }) }).waitFor();
+const setting = (page, name, value, source) =>
+  page
+    .locator('.settings tr', { has: page.getByText(name, { exact: true }) })
+    .filter({ has: page.getByText(value, { exact: true }) })
+    .filter({ has: page.getByRole('cell', { name: source, exact: true }) })
+    .waitFor();
 
 test('a value passes from the cluster to a broker and a topic', async t => {
   // The setting affects only compacted topics, and only their speed.
@@ -51,7 +72,8 @@ test('a value passes from the cluster to a broker and a topic', async t => {
 
 test('the timeline has sentences, and undoes a change of settings', async () => {
   await createTopic('settings-undo');
-  for (const value of ['604800000', '86400000']) await call(`${TOPICS}/settings-undo`, { configs: { 'retention.ms': value } }, 'PATCH');
+  for (const value of ['604800000', '86400000'])
+    await call(`${TOPICS}/settings-undo`, { configs: { 'retention.ms': value } }, 'PATCH');
   dmq(['acl', 'add', 'settings-billing', 'Read', '--topic', 'settings-undo']);
   await settle();
   const page = await logIn(ADMIN, '/timeline');

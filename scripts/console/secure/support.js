@@ -9,7 +9,8 @@ const support = require('../support.js');
 
 const { CLUSTER_DIR, DMQ } = process.env;
 /** A user with all permissions, and one without any. No test changes them. */
-const ADMIN = 'admin', GUEST = 'guest';
+const ADMIN = 'admin';
+const GUEST = 'guest';
 const passwordOf = user => `password-of-${user}`;
 const loginOf = (user, password = passwordOf(user)) => ({ authorization: `Basic ${btoa(`${user}:${password}`)}` });
 /** With these variables, `dmq` uses the certificate of the administrator. */
@@ -17,7 +18,13 @@ const ENVIRONMENT = { ...process.env, DMQ_SERVICES: `${CLUSTER_DIR}/data/service
 
 /** Runs `dmq`, and returns its status and output. The options are those of `spawnSync`. */
 const tryDmq = (args, { env, ...options } = {}) =>
-  spawnSync(DMQ, args, { encoding: 'utf8', cwd: CLUSTER_DIR, timeout: 60_000, env: { ...ENVIRONMENT, ...env }, ...options });
+  spawnSync(DMQ, args, {
+    encoding: 'utf8',
+    cwd: CLUSTER_DIR,
+    timeout: 60_000,
+    env: { ...ENVIRONMENT, ...env },
+    ...options,
+  });
 
 /** Runs `dmq` as the administrator. It must succeed. Returns its output. */
 function dmq(args, options) {
@@ -32,11 +39,26 @@ const until = (path, condition) => support.until(path, condition, loginOf(ADMIN)
 /** Waits until all processes have applied the changes so far, such as a new user or permission. */
 async function settle() {
   const { version } = await call('/api/v1/metadata/cluster?consistency=linearizable');
-  const { brokers, activeMetadataNodes } = await until('/api/v1/metadata/cluster', cluster => cluster.version >= version);
-  const read = url => JSON.parse(spawnSync('curl', ['-s', '-K', `${CLUSTER_DIR}/data/security/curl.conf`, url], { encoding: 'utf8' }).stdout || '{}');
+  const { brokers, activeMetadataNodes } = await until(
+    '/api/v1/metadata/cluster',
+    cluster => cluster.version >= version,
+  );
+  const read = url =>
+    JSON.parse(
+      spawnSync('curl', ['-s', '-K', `${CLUSTER_DIR}/data/security/curl.conf`, url], { encoding: 'utf8' }).stdout ||
+        '{}',
+    );
   const applied = [
-    ...activeMetadataNodes.map(({ url }) => () => read(`${url.replace('http:', 'https:')}/api/v1/metadata/acls?resourceName=-`).metadataVersion),
-    ...brokers.map(({ host, port }) => () => read(`https://${host}:${port}/api/v1/storage/status`).metadataVersion),
+    ...activeMetadataNodes.map(
+      ({ url }) =>
+        () =>
+          read(`${url.replace('http:', 'https:')}/api/v1/metadata/acls?resourceName=-`).metadataVersion,
+    ),
+    ...brokers.map(
+      ({ host, port }) =>
+        () =>
+          read(`https://${host}:${port}/api/v1/storage/status`).metadataVersion,
+    ),
   ];
   const deadline = Date.now() + 20_000;
   for (const appliedVersion of applied) {
@@ -58,7 +80,8 @@ function useSecureCluster() {
   support.useBrowser();
   before(async () => {
     const known = JSON.parse(dmq(['user', 'list', '-o', 'json'])).map(user => user.name);
-    for (const user of [ADMIN, GUEST].filter(user => !known.includes(`User:${user}`))) dmq(['user', 'add', user, '--password-stdin'], { input: passwordOf(user) });
+    for (const user of [ADMIN, GUEST].filter(user => !known.includes(`User:${user}`)))
+      dmq(['user', 'add', user, '--password-stdin'], { input: passwordOf(user) });
     await until('/api/v1/overview', support.isHealthy);
     await settle();
   });
@@ -93,11 +116,37 @@ async function runPageCommand(page, program) {
 
 async function runShownCommand(page, selector, program, input) {
   const shown = page.locator(selector, { hasText: new RegExp(`(^|\\$ |\\| )${program} `) });
-  const command = (await shown.textContent()).replace(/^\$ /, '').replaceAll(/curl -u \S+/g, `curl --fail-with-body -u ${ADMIN}:${passwordOf(ADMIN)}`);
+  const command = (await shown.textContent())
+    .replace(/^\$ /, '')
+    .replaceAll(/curl -u \S+/g, `curl --fail-with-body -u ${ADMIN}:${passwordOf(ADMIN)}`);
   const script = `set -eo pipefail; dmq() { "$DMQ" "$@"; }; ${command}`;
-  const { status, stdout, stderr } = spawnSync('bash', ['-c', script], { encoding: 'utf8', cwd: CLUSTER_DIR, timeout: 60_000, env: ENVIRONMENT, input });
+  const { status, stdout, stderr } = spawnSync('bash', ['-c', script], {
+    encoding: 'utf8',
+    cwd: CLUSTER_DIR,
+    timeout: 60_000,
+    env: ENVIRONMENT,
+    input,
+  });
   assert.equal(status, 0, `${command}: ${stdout}${stderr}`);
   return stdout;
 }
 
-module.exports = { ...support, ADMIN, ENVIRONMENT, GUEST, addUser, call, dmq, logIn, loginOf, passwordOf, refusal, runFormCommand, runPageCommand, settle, tryDmq, until, useSecureCluster };
+module.exports = {
+  ...support,
+  ADMIN,
+  ENVIRONMENT,
+  GUEST,
+  addUser,
+  call,
+  dmq,
+  logIn,
+  loginOf,
+  passwordOf,
+  refusal,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  tryDmq,
+  until,
+  useSecureCluster,
+};

@@ -1,7 +1,23 @@
 /** The page Tiers. `run.sh` gives the brokers a directory as their object storage. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, button, call, checkPage, dmq, headline, logIn, refusal, row, runFormCommand, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  refusal,
+  row,
+  runFormCommand,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+} = require('./support.js');
 
 const TOPIC = 'tiers-events';
 const configs = async () => (await call(`/api/v1/metadata/topics/${TOPIC}?consistency=linearizable`)).configs;
@@ -31,7 +47,11 @@ test('a topic is tiered, shows its sizes, and gets another local retention', asy
   await page.getByLabel('Time on the disks').fill('');
   await page.getByLabel('Size on the disks').fill('1GB');
   await runFormCommand(page, 'dmq');
-  const { 'local.retention.ms': time, 'local.retention.bytes': size, 'remote.storage.enable': isTiered } = await configs();
+  const {
+    'local.retention.ms': time,
+    'local.retention.bytes': size,
+    'remote.storage.enable': isTiered,
+  } = await configs();
   assert.deepEqual([time, size, isTiered], [undefined, '1000000000', 'true']);
 });
 

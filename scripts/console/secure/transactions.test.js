@@ -2,10 +2,29 @@
 const assert = require('node:assert/strict');
 const { spawn } = require('node:child_process');
 const { after, before, test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, refusal, row, runPageCommand, settle, until, useSecureCluster } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  addUser,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  refusal,
+  row,
+  runPageCommand,
+  settle,
+  until,
+  useSecureCluster,
+} = require('./support.js');
 
-const ID = 'checkout/7', TOPIC = 'transactions-orders', GROUP = 'transactions-billing';
-const LIST = '/api/v1/transactional-ids?filter=checkout', PAGE = '/transactions?filter=checkout';
+const ID = 'checkout/7';
+const TOPIC = 'transactions-orders';
+const GROUP = 'transactions-billing';
+const LIST = '/api/v1/transactional-ids?filter=checkout';
+const PAGE = '/transactions?filter=checkout';
 let producer;
 
 useSecureCluster();
@@ -15,7 +34,11 @@ before(async () => {
   dmq(['produce', TOPIC], { input: 'first\n' });
   await call(`/api/v1/groups/${GROUP}/offsets`, { to: 'latest', topics: [{ topic: TOPIC }], dryRun: false });
   const settings = ['-X', `transactional.id=${ID}`, '-X', 'transaction.timeout.ms=600000'];
-  producer = spawn('kcat', ['-F', `${process.env.CLUSTER_DIR}/data/security/librdkafka.conf`, '-P', '-t', TOPIC, ...settings], { stdio: ['pipe', 'ignore', 'ignore'] });
+  producer = spawn(
+    'kcat',
+    ['-F', `${process.env.CLUSTER_DIR}/data/security/librdkafka.conf`, '-P', '-t', TOPIC, ...settings],
+    { stdio: ['pipe', 'ignore', 'ignore'] },
+  );
   // kcat reads its input in blocks, and commits at its end.
   producer.stdin.write('an order\n'.repeat(1000));
   await until(LIST, ({ transactions }) => transactions[0]?.partitions[0]?.startOffset === 1);

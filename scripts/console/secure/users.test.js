@@ -1,11 +1,31 @@
 /** Users with their passwords, tokens, roles and refusals. */
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { ADMIN, GUEST, addUser, button, call, checkPage, dmq, headline, logIn, loginOf, refusal, row, runFormCommand, settle, tryDmq, until, useSecureCluster, visit } = require('./support.js');
+const {
+  ADMIN,
+  GUEST,
+  addUser,
+  button,
+  call,
+  checkPage,
+  dmq,
+  headline,
+  logIn,
+  loginOf,
+  refusal,
+  row,
+  runFormCommand,
+  settle,
+  tryDmq,
+  until,
+  useSecureCluster,
+  visit,
+} = require('./support.js');
 
 useSecureCluster();
 
-const statusWith = async headers => (await fetch(`${process.env.CONSOLE}/api/v1/metadata/controller`, { headers })).status;
+const statusWith = async headers =>
+  (await fetch(`${process.env.CONSOLE}/api/v1/metadata/controller`, { headers })).status;
 
 /** Returns the secret that the page shows, and checks that it is gone after the receipt is closed. */
 async function takeSecret(page) {
@@ -13,7 +33,7 @@ async function takeSecret(page) {
   assert.ok(secret.length >= 16, secret);
   await button('Close').click();
   await page.locator('.secret').waitFor({ state: 'detached' });
-  assert.ok(!(await page.content() + page.url()).includes(secret));
+  assert.ok(!((await page.content()) + page.url()).includes(secret));
   return secret;
 }
 
@@ -36,13 +56,16 @@ test('an operator adds a user, gives it one topic and sees its refusals without 
   await headline('users-shop may write to the topic users-orders.');
 
   await settle();
-  const produce = topic => tryDmq(['--user', 'users-shop', 'produce', topic], { input: 'hello\n', env: { DMQ_PASSWORD: password } });
+  const produce = topic =>
+    tryDmq(['--user', 'users-shop', 'produce', topic], { input: 'hello\n', env: { DMQ_PASSWORD: password } });
   assert.equal(produce('users-orders').status, 0);
   assert.match(produce('users-payroll').stderr, /may not write to `users-payroll`/);
   await row(/Refused: missing \w+ permission on Topic users-payroll/).waitFor();
   await checkPage(page, 'a user with refusals');
 
-  await row(/Refused.*users-payroll/).getByRole('button', { name: 'Allow…' }).click();
+  await row(/Refused.*users-payroll/)
+    .getByRole('button', { name: 'Allow…' })
+    .click();
   await page.getByLabel('Activity').selectOption('produce');
   await button('Save').click();
   await headline('2 ACLs apply to users-shop.');
@@ -53,7 +76,8 @@ test('an operator adds a user, gives it one topic and sees its refusals without 
 test('tokens and roles are added and removed, and then the user', async () => {
   await addUser('users-ci');
   dmq(['allow', 'Role:users-builders', 'consume', 'users-builds']);
-  const page = await logIn(ADMIN, '/users/users-ci'), urls = [];
+  const page = await logIn(ADMIN, '/users/users-ci');
+  const urls = [];
   page.on('request', request => urls.push(request.url()));
   await button('Create a token…').click();
   await page.getByLabel(/^Name/).fill('nightly');
@@ -112,9 +136,12 @@ test('a typed password is in no command, and only the page of a user replaces it
 test('a user without permissions sees what it lacks, and changes nothing', async () => {
   const page = await logIn(GUEST);
   for (const [path, command] of [
-    ['/users', 'dmq acl add guest Describe --cluster'], [`/users/${ADMIN}`, 'dmq acl add guest Describe --cluster'],
-    ['/permissions', 'dmq acl add guest Describe --cluster'], ['/permissions?tab=why', 'dmq acl add guest Describe --cluster'],
-    ['/quotas', 'dmq acl add guest DescribeConfigs --cluster'], ['/audit', 'dmq allow guest consume __audit'],
+    ['/users', 'dmq acl add guest Describe --cluster'],
+    [`/users/${ADMIN}`, 'dmq acl add guest Describe --cluster'],
+    ['/permissions', 'dmq acl add guest Describe --cluster'],
+    ['/permissions?tab=why', 'dmq acl add guest Describe --cluster'],
+    ['/quotas', 'dmq acl add guest DescribeConfigs --cluster'],
+    ['/audit', 'dmq allow guest consume __audit'],
   ]) {
     await visit(path);
     await refusal(page, command);

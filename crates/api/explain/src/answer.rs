@@ -1,6 +1,6 @@
 //! The state of a cluster in one sentence.
 
-use common::BrokerStatus;
+use common::{BrokerStatus, TopicSummary};
 use http_api::ClusterImage;
 use serde::Serialize;
 
@@ -101,9 +101,8 @@ fn degraded(problems: &[Problem]) -> String {
 }
 
 fn replicas(image: &ClusterImage) -> String {
-    let partitions = || image.topics.iter().flat_map(|topic| &topic.partitions);
-    let missing = partitions().filter(|partition| partition.isr.len() < partition.settled_replicas()).count();
-    match (missing, partitions().count()) {
+    let summary = TopicSummary::of(image.topics.iter().flat_map(|topic| &topic.partitions));
+    match (summary.under_replicated, summary.partitions) {
         (_, 0) => "There are no partitions yet.".to_owned(),
         (0, _) => "All replicas are in sync.".to_owned(),
         (missing, all) => format!("Replicas are missing from {missing} of {all} partitions."),

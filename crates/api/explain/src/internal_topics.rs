@@ -1,7 +1,7 @@
 //! Internal topics that have too few replicas, because they were created before the cluster grew.
 
 use common::{
-    BrokerStatus, Partition,
+    BrokerStatus,
     topic_name::{AUDIT_TOPIC, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC},
 };
 use http_api::{BrokerInfo, ClusterImage, TopicInfo};
@@ -33,7 +33,7 @@ pub(crate) fn too_few_replicas(image: &ClusterImage, startup_settings: &Configs)
     let internal = image.topics.iter().filter(|topic| topic.topic_name.is_internal());
     let affected: Vec<(&str, usize, usize)> = internal
         .filter_map(|topic| {
-            let replicas = topic.partitions.iter().map(Partition::settled_replicas).min()?;
+            let replicas = topic.summary().replication_factor?;
             let expected = configured_replicas(topic, startup_settings).min(possible);
             (replicas < expected).then_some((topic.topic_name.as_str(), replicas, expected))
         })

@@ -59,9 +59,7 @@ pub(crate) fn blocked_writes(cluster: &ClusterObservation<'_>) -> Option<Problem
 
 pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Option<Problem> {
     let min_insync = min_insync_of(image, topic);
-    let refuses = |partition: &&Partition| {
-        partition.leader.is_some() && partition.isr.len() < partition.min_isr(min_insync)
-    };
+    let refuses = |partition: &&Partition| !partition.is_offline() && partition.is_under_min_isr(min_insync);
     let refusing: Vec<&Partition> = topic.partitions.iter().filter(refuses).collect();
     let worst = refusing.iter().min_by_key(|partition| partition.isr.len())?;
     let in_sync = worst.isr.len();
@@ -96,7 +94,7 @@ pub(crate) fn without_leader(image: &ClusterImage, topics: &[TopicInfo]) -> Vec<
     let mut waiting: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
     let mut candidates = BTreeSet::new();
     for topic in topics {
-        for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none()) {
+        for partition in topic.partitions.iter().filter(|partition| partition.is_offline()) {
             let complete: Vec<BrokerId> =
                 partition.isr.iter().chain(&partition.eligible_leader_replicas).copied().collect();
             if complete.is_empty() {
@@ -162,9 +160,8 @@ pub(crate) fn under_replicated(
     selects: impl Fn(&Partition) -> bool,
 ) -> Option<Problem> {
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-    let under: Vec<&Partition> = partitions
-        .filter(|partition| partition.isr.len() < partition.settled_replicas() && selects(partition))
-        .collect();
+    let under: Vec<&Partition> =
+        partitions.filter(|partition| partition.is_under_replicated() && selects(partition)).collect();
     if under.is_empty() {
         return None;
     }

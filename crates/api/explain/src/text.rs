@@ -2,12 +2,19 @@
 
 use std::fmt::Display;
 
+use access::AclBinding;
 pub use common::text::count;
 pub(crate) use common::text::with_commas;
 use common::{BrokerId, NodeId};
 
 /// The maximum number of names in a sentence.
 pub(crate) const NAMES_MAX: usize = 3;
+
+/// Describes an ACL in one line.
+pub fn describe_acl(acl: &AclBinding) -> String {
+    let AclBinding { resource_type, principal, host, operation, permission, .. } = acl;
+    format!("{permission} {principal} {operation} on {resource_type} `{}` from {host}", acl.pattern())
+}
 
 /// Returns "is" or "are" to agree with this number.
 pub(crate) fn are(number: usize) -> &'static str {

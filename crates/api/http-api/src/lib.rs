@@ -1,4 +1,4 @@
-//! Request and response types for the REST APIs of metadata nodes and brokers.
+//! The [`routes`], requests and responses of the REST APIs of metadata nodes and brokers.
 //!
 //! Each resource has its own file. Request types reject unknown fields. Response types accept them,
 //! so an older client understands a newer server. Types such as `Partition`, `Event` and ids come
@@ -16,7 +16,6 @@
 
 pub mod acls;
 pub mod audit;
-pub mod audited_routes;
 pub mod backups;
 pub mod broker_configs;
 pub mod brokers;
@@ -40,8 +39,8 @@ pub mod isr;
 pub mod kv;
 pub mod logs;
 pub mod members;
+pub mod openapi;
 mod partition_change;
-pub mod paths;
 pub mod problem;
 pub mod producer_ids;
 pub mod query;
@@ -52,6 +51,8 @@ pub mod reassignments;
 pub mod records;
 mod rejection;
 pub mod rights;
+pub mod route;
+pub mod routes;
 pub mod schemas;
 pub mod storage;
 pub mod suspicions;

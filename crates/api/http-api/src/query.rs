@@ -159,3 +159,12 @@ pub struct DiffQuery {
 
 /// Maximum number of Raft log entries in one response.
 pub const RAFT_LOG_LIMIT_MAX: u32 = 1000;
+
+/// Parameters of the requests that describe a group or a job queue.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct DescribeQuery {
+    /// Ignored, because every response contains `explanation`. Any value, or none, is accepted.
+    pub explain: Option<String>,
+}

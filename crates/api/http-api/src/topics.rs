@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerId, LeaderEpoch, Partition, Topic, TopicId, TopicName};
+use common::{BrokerId, LeaderEpoch, Partition, Topic, TopicId, TopicName, TopicSummary};
 pub use metadata_core::DeletedTopic;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -95,10 +95,15 @@ pub struct TopicInfo {
 }
 
 impl TopicInfo {
+    /// Counts the partitions by their state.
+    pub fn summary(&self) -> TopicSummary {
+        TopicSummary::of(&self.partitions)
+    }
+
     /// Returns the smallest number of replicas among the partitions. It differs from
     /// `replication_factor` after replicas were added or removed.
     pub fn current_replication_factor(&self) -> i16 {
-        let replicas = self.partitions.iter().map(Partition::settled_replicas).min();
+        let replicas = self.summary().replication_factor;
         replicas.and_then(|replicas| i16::try_from(replicas).ok()).unwrap_or(self.replication_factor)
     }
 }

@@ -8,14 +8,13 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{Extension, Json};
-use http_api::{ErrorCode, MetadataPush, Problem, PushAck, UpdateType};
-use http_server::{JsonBody, ProblemResponse, Resource, resource};
+use http_api::{ErrorCode, MetadataPush, Problem, PushAck, UpdateType, routes};
+use http_server::{Endpoint, JsonBody, ProblemResponse, endpoint};
 use metadata_client::Controller;
 use rest_gateway::Context;
 use runtime::WarningLimit;
 
 use super::{
-    controller_changed,
     link::ControllerLink,
     state_machine::LinkStateMachine,
     types::{Action, Job, JobId, Phase, Time},
@@ -39,31 +38,12 @@ struct PushReceiver {
 }
 
 /// Returns the route that receives pushes.
-pub(crate) fn push_route(link: ControllerLink) -> Resource<Arc<Context>> {
+pub(crate) fn push_route(link: ControllerLink) -> Endpoint<Arc<Context>> {
     let receiver = Arc::new(PushReceiver { link, log_limits: Default::default() });
-    let mut route: Resource<Arc<Context>> = resource!(controller_changed::receive);
-    route.handlers = route.handlers.layer(Extension(receiver));
-    route
+    endpoint(&routes::PUSH_METADATA, receive).layer(Extension(receiver))
 }
 
-/// Receive a notification from the controller
-///
-/// If the term or version is older than one the broker has seen, the response is `applied: false`
-/// and nothing changes. Otherwise the broker asks the controllers before it responds. If they do
-/// not confirm the notification, `success` is also `false`.
-#[utoipa::path(
-    post,
-    path = http_api::paths::STORAGE_METADATA,
-    tag = "storage",
-    operation_id = "pushMetadata",
-    request_body = MetadataPush,
-    responses(
-        (status = 200, description = "`applied` is true if the term or version is new and confirmed", body = PushAck),
-        (status = 400, description = "Invalid request", body = Problem, content_type = "application/problem+json"),
-        (status = 413, description = "Body too large", body = Problem, content_type = "application/problem+json"),
-        (status = 421, description = "Wrong cluster", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `PUSH_METADATA`.
 async fn receive(
     Extension(receiver): Extension<Arc<PushReceiver>>,
     JsonBody(push): JsonBody<MetadataPush>,
@@ -98,7 +78,7 @@ async fn wait_for_confirmation(link: &ControllerLink, push: &MetadataPush) -> bo
         is_confirmed = machine.confirms(push);
         is_confirmed || !machine.is_asking_controllers()
     });
-    let _ = tokio::time::timeout(link.config().request_timeout, checked).await;
+    let _ = tokio::time::timeout(link.config().timings.request_timeout, checked).await;
     is_confirmed
 }
 

@@ -39,7 +39,7 @@ impl LinkStateMachine {
             // A controller that returns waits only one session timeout for a registered broker, and
             // its push may be lost.
             let pause = if self.registration.is_some() {
-                self.random.upper_half(self.config.heartbeat_interval)
+                self.random.upper_half(self.config.timings.heartbeat)
             } else {
                 self.random.pause(DISCOVERY_BACK_OFF, *failed_rounds)
             };

@@ -27,7 +27,7 @@ impl ControllerLinkTask {
         let begun = Instant::now();
         let call =
             api::heartbeat(self.config.broker_id, request).sent_by(self.link.handle().controller_proof());
-        let result = call.send_within(&self.http, url, self.config.request_timeout).await;
+        let result = call.send_within(&self.http, url, self.config.timings.request_timeout).await;
         self.link.metrics().heartbeat(result.is_ok(), begun.elapsed());
         result
     }
@@ -39,7 +39,7 @@ impl LinkStateMachine {
         let Phase::Following { controller, next_heartbeat, .. } = &mut self.phase else { return None };
         let is_leaving = self.leaving.is_some();
         let only_if_safe = self.shutdown_wait.is_some();
-        let interval = if is_leaving { LEAVING_HEARTBEAT_INTERVAL } else { self.config.heartbeat_interval };
+        let interval = if is_leaving { LEAVING_HEARTBEAT_INTERVAL } else { self.config.timings.heartbeat };
         // The next heartbeat follows the schedule, so that delays do not accumulate. A long
         // pause does not cause a burst.
         let scheduled = *next_heartbeat + interval;

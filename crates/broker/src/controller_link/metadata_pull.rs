@@ -140,7 +140,7 @@ impl LinkStateMachine {
         {
             *next_heartbeat = now;
         }
-        let refresh = self.config.metadata_refresh;
+        let refresh = self.config.timings.metadata_refresh;
         self.catchup.end(now, refresh, &mut self.random, result.as_ref().copied());
         self.leave_if_handed_over();
     }

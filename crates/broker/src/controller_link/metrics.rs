@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use prometheus_client::{
-    metrics::{counter::Counter, family::Family, histogram::Histogram},
-    registry::{Registry, Unit},
-};
+use runtime::metrics::{Counter, Family, Histogram, Scrape};
 
 /// The upper bounds of the latency histograms, in seconds: from a local round trip to the timeout
 /// of a heartbeat.
@@ -78,30 +75,28 @@ impl LinkMetrics {
         self.pushes.get_or_create(&[("applied", if applied { "true" } else { "false" })]).inc();
     }
 
-    pub(crate) fn register(&self, registry: &mut Registry) {
-        registry.register("dmq_broker_heartbeats", "Heartbeats sent, by result", self.heartbeats.clone());
-        registry.register_with_unit(
-            "dmq_broker_heartbeat_duration",
-            "Time from sending a heartbeat to its response",
-            Unit::Seconds,
-            self.heartbeat_seconds.clone(),
-        );
-        registry.register(
+    pub(crate) fn write_metrics(&self, scrape: &mut Scrape) {
+        scrape.recorded("dmq_broker_heartbeats", "Heartbeats sent, by result.", &self.heartbeats);
+        scrape.recorded(
             "dmq_broker_controller_discoveries",
-            "Searches for the controller at all metadata nodes, by result",
-            self.discoveries.clone(),
+            "Searches for the controller at all metadata nodes, by result.",
+            &self.discoveries,
         );
-        registry.register("dmq_broker_metadata_pulls", "Metadata pulls, by result", self.pulls.clone());
-        registry.register_with_unit(
-            "dmq_broker_metadata_pull_duration",
-            "Time from requesting metadata to applying it",
-            Unit::Seconds,
-            self.pull_seconds.clone(),
-        );
-        registry.register(
+        scrape.recorded("dmq_broker_metadata_pulls", "Metadata pulls, by result.", &self.pulls);
+        scrape.recorded(
             "dmq_broker_metadata_pushes",
-            "Pushes from the controller, by whether they contained new metadata",
-            self.pushes.clone(),
+            "Pushes from the controller, by whether they contained new metadata.",
+            &self.pushes,
+        );
+        scrape.durations(
+            "dmq_broker_heartbeat_duration_seconds",
+            "Time from sending a heartbeat to its response.",
+            &self.heartbeat_seconds,
+        );
+        scrape.durations(
+            "dmq_broker_metadata_pull_duration_seconds",
+            "Time from requesting metadata to applying it.",
+            &self.pull_seconds,
         );
     }
 }

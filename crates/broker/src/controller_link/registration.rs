@@ -32,7 +32,7 @@ pub(super) struct Registration {
 
 impl ControllerLinkTask {
     pub(super) async fn register(&self, url: &str) -> Result<RegisterBrokerResponse, CallError> {
-        let timeout = self.config.session_timeout / 2;
+        let timeout = self.config.timings.session_timeout / 2;
         let mut registration = self.registration.clone();
         let new_stamp = self.link.handle().new_stamp();
         if let Some(stamp) = new_stamp {
@@ -89,7 +89,7 @@ impl LinkStateMachine {
                     "registered with the controller",
                 );
                 self.succeeded(now, controller.term);
-                let first = self.random.upper_half(self.config.heartbeat_interval);
+                let first = self.random.upper_half(self.config.timings.heartbeat);
                 self.phase = Phase::Following { controller, failures: 0, next_heartbeat: now + first };
             }
             Ok(response) => {
@@ -118,7 +118,7 @@ impl LinkStateMachine {
             return self.end(LinkEnd::Fenced { detail });
         }
         let since = *self.duplicate_since.get_or_insert(now);
-        if now - since > self.config.session_timeout * 2 {
+        if now - since > self.config.timings.session_timeout * 2 {
             return self.end(LinkEnd::DuplicateId { detail });
         }
         if let Phase::Registering { not_before, .. } = &mut self.phase {

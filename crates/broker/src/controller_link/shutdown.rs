@@ -59,7 +59,7 @@ impl LinkStateMachine {
 
     /// Returns the time at which the broker stops waiting, unless a controller responds first.
     pub(super) fn shutdown_wait_end(&self) -> Option<Time> {
-        let silence_max = self.config.session_timeout * SESSIONS_WITHOUT_CONTROLLER;
+        let silence_max = self.config.timings.session_timeout * SESSIONS_WITHOUT_CONTROLLER;
         Some(self.shutdown_wait.as_ref()?.deadline.min(self.last_success.unwrap_or_default() + silence_max))
     }
 

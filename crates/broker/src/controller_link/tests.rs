@@ -6,6 +6,7 @@ use http_api::{
     RegisterBrokerResponse, UpdateType,
 };
 use metadata_client::{CallError, Controller, DiscoveryError, HttpError, LeaderHint};
+use settings::services_json::BrokerTimings;
 
 use super::{state_machine::LinkStateMachine, types::*};
 
@@ -96,10 +97,13 @@ impl Bench {
     fn new() -> Self {
         let config = LinkConfig {
             broker_id: ME,
-            heartbeat_interval: ms(500),
-            session_timeout: ms(3_000),
-            request_timeout: ms(1_000),
-            metadata_refresh: ms(120_000),
+            timings: BrokerTimings {
+                heartbeat: ms(500),
+                session_timeout: ms(3_000),
+                request_timeout: ms(1_000),
+                metadata_refresh: ms(120_000),
+                ..BrokerTimings::default()
+            },
             shutdown_timeout: ms(5_000),
         };
         Self { link: LinkStateMachine::new(config, 7), now: Time::ZERO }

@@ -6,19 +6,13 @@ use common::{BrokerId, MetadataVersion};
 use http_api::{HeartbeatRequest, HeartbeatResponse, RegisterBrokerResponse};
 pub(super) use metadata_cache::controller_handle::Time;
 use metadata_client::{CallError, Controller, DiscoveryError};
+use settings::services_json::BrokerTimings;
 
 /// Settings for a broker's link to the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LinkConfig {
     pub broker_id: BrokerId,
-    pub heartbeat_interval: Duration,
-    /// The controller considers the broker dead if it sends no heartbeat for this long.
-    pub session_timeout: Duration,
-    /// The timeout of a heartbeat. It is at most half of the session timeout, so that two
-    /// heartbeats fit into a session (KAFKA-14392).
-    pub request_timeout: Duration,
-    /// The interval at which metadata is pulled even if no change is known.
-    pub metadata_refresh: Duration,
+    pub timings: BrokerTimings,
     /// The maximum time that a shutdown waits for other brokers to take over this broker's
     /// partitions.
     pub shutdown_timeout: Duration,

@@ -132,7 +132,7 @@ async fn a_failed_disk_affects_only_its_own_partitions() {
     })
     .await;
     assert_eq!(partition_in(&root.path().join("a"), "orders"), Some(1 - lost), "no empty replica is created");
-    let metrics = broker.get(http_api::paths::METRICS).await;
+    let metrics = broker.get(http_api::routes::METRICS.path).await;
     let metrics = std::str::from_utf8(&metrics.body).unwrap();
     assert!(metrics.contains("\nkafka_log_logmanager_offlinelogdirectorycount 1\n"), "{metrics}");
     broker.stop().await.unwrap();
@@ -296,7 +296,7 @@ async fn a_restored_topic_waits_for_its_missing_disk() {
 
     let broker = BrokerFixture::start(settings(&quorum, root.path())).await;
     eventually("the topic is deleted", async || partition_in(&other_dir, "orders").is_none()).await;
-    quorum.apply(Command::RestoreTopic { topic_id, topic_name }).result.unwrap();
+    quorum.apply(Command::RestoreTopic { topic_id, topic_name, always_inherits: true }).result.unwrap();
     broker.wait_for_listener().await;
     eventually("the other partition is restored", async || values(&broker, 1 - lost) == ["before"]).await;
     eventually("the partition waits for its disk", async || {
@@ -347,7 +347,7 @@ async fn a_disk_that_is_not_mounted_is_reported_to_a_recovery() {
         let metadata_nodes = vec!["http://127.0.0.1:1".to_owned()];
         let broker =
             BrokerFixture::start(Settings { metadata_nodes, ..settings(&quorum, root.path()) }).await;
-        let found: StoredLogList = broker.get(http_api::paths::STORAGE_LOGS).await.json().unwrap();
+        let found: StoredLogList = broker.get(http_api::routes::STORED_LOGS.path).await.json().unwrap();
         broker.stop().await.unwrap();
         found.unreadable.concat()
     };

@@ -2,7 +2,7 @@
 
 use broker::Settings;
 use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion, NodeId, Term};
-use http_api::{ErrorCode, MetadataPush, UpdateType, paths, storage::ReplicaRole};
+use http_api::{ErrorCode, MetadataPush, UpdateType, routes, storage::ReplicaRole};
 use metadata_core::Command;
 use runtime::StartError;
 use tempfile::TempDir;
@@ -322,14 +322,14 @@ async fn metrics_have_the_documented_names() {
     send_push(&broker, &quorum.push(UpdateType::MetadataChanged)).await;
     // The broker creates the directories before it counts them and before it leads the partitions.
     eventually("the metrics contain both replicas", async || {
-        let response = broker.get(paths::METRICS).await;
+        let response = broker.get(routes::METRICS.path).await;
         let text = std::str::from_utf8(&response.body).unwrap();
         ["dmq_broker_replica_directories 2\n", "kafka_server_replicamanager_leadercount 2\n"]
             .iter()
             .all(|line| text.contains(line))
     })
     .await;
-    let response = broker.get(paths::METRICS).await;
+    let response = broker.get(routes::METRICS.path).await;
     let text = std::str::from_utf8(&response.body).unwrap();
     for line in [
         "kafka_server_replicamanager_partitioncount 2",

@@ -57,7 +57,7 @@ fn delete_restorably(quorum: &Quorum) {
 
 fn restore(quorum: &Quorum, topic_id: TopicId, name: &str) {
     let topic_name = TopicName::new(name).unwrap();
-    quorum.apply(Command::RestoreTopic { topic_id, topic_name }).result.unwrap();
+    quorum.apply(Command::RestoreTopic { topic_id, topic_name, always_inherits: true }).result.unwrap();
 }
 
 /// Creates `orders` with two partitions, and writes a file to one of them.

@@ -20,6 +20,7 @@ use backup::{
 use clap::{Args, Subcommand};
 use common::Offset;
 use explain::text;
+use feature_state::{BACKUP_FEATURES, restore_features, schemas::Schemas, shares::Shares};
 use kafka_client::{Address, ClusterOptions, ForeignCluster};
 use metadata_core::Record;
 use object_storage::{ObjectStorage, StorageAddress};
@@ -28,13 +29,12 @@ use serde::Serialize;
 use settings::SettingFamily;
 
 use super::{
-    mirror::check_source,
     shared::{
-        configs::complete_setting,
+        configs::{complete_setting, parse_setting},
         execution::{DryRunArgs, ExecutionArgs, print_execution},
+        source::check_source,
         time::parse_age,
     },
-    topic::parse_setting,
     utc,
 };
 use crate::{
@@ -244,12 +244,10 @@ impl BackupCommand {
                 let now_ms = clock::unix_ms();
                 let options =
                     CreateOptions { topics, key, full, allow_missing_groups: allow_missing, now_ms };
-                let created =
-                    create(&source, &open_storage(&storage.url)?, &options).await.map_err(failure)?;
-                for group in &created.inexact_groups {
-                    let risk = "after a restore, it can also receive some that it has finished";
-                    say!("warning: share group `{group}` has unfinished records; {risk}");
-                }
+                let created = create(BACKUP_FEATURES, &source, &open_storage(&storage.url)?, &options)
+                    .await
+                    .map_err(failure)?;
+                created.warnings.iter().for_each(|warning| say!("warning: {warning}"));
                 if !created.manifest.has_whole_transactions && source.controllers.is_some() {
                     say!(
                         "warning: the brokers did not hold back transaction markers for long enough, so a \
@@ -278,7 +276,9 @@ impl BackupCommand {
                 let key = storage.key()?;
                 let storage = storage.open()?;
                 let manifest = Manifest::load(&storage, &id).await.map_err(failure)?;
-                let verified = verify(&storage, &manifest, key.as_ref(), quick).await.map_err(failure)?;
+                let verified = verify(BACKUP_FEATURES, &storage, &manifest, key.as_ref(), quick)
+                    .await
+                    .map_err(failure)?;
                 verified.damage.iter().for_each(|damage| say!("{damage}"));
                 let objects = count(verified.objects, "object");
                 let size = text::size(verified.bytes);
@@ -331,18 +331,20 @@ impl RestoreArgs {
             skipped_topics: self.skipped_topics,
             read_only: self.read_only,
             without_acls: self.no_acls,
-            without_schemas: self.no_schemas,
             revive: self.revive,
-            accepts_dead_letters: self.accept_dead_letters,
             key: self.storage.key()?,
             now_ms: clock::unix_ms(),
         };
+        let shares = Shares { accepts_dead_letters: self.accept_dead_letters };
+        let schemas = Schemas { is_restored: !self.no_schemas };
+        let features = restore_features(&shares, &schemas);
         let target = own_cluster(connection).await?;
         let manifest = Manifest::load(&storage, &self.id).await.map_err(failure)?;
         let time = utc(manifest.created_ms);
         let topics = count(manifest.topics.len(), "topic");
         say!("backup {} from {time} UTC contains {topics}", manifest.id);
-        let plan = RestorePlan::new(&target, &storage, &manifest, &options).await.map_err(failure)?;
+        let plan =
+            RestorePlan::new(&features, &target, &storage, &manifest, &options).await.map_err(failure)?;
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
         if self.execution.is_dry_run() {
             print_space(&target, &plan).await;
@@ -376,9 +378,7 @@ impl RestoreArgs {
         } else {
             say!("restored {topics} with {size} and the committed offsets of {groups}");
         }
-        if restored.schemas > 0 {
-            say!("restored {} of schemas", count(restored.schemas, "version"));
-        }
+        restored.features.iter().for_each(|state| say!("restored {state}"));
         if restored.keys > 0 {
             say!("restored {} of the key-value store", count(restored.keys, "key"));
         }
@@ -448,9 +448,7 @@ fn report_missing(manifest: &Manifest, allow_missing: bool) -> Result<(), Failur
 
 pub(super) fn failure(error: BackupError) -> Failure {
     match error {
-        BackupError::Registry(error) if error.status.is_none() => {
-            Failure::new(Exit::Unavailable, error.to_string())
-        }
+        BackupError::Unavailable(message) => Failure::new(Exit::Unavailable, message),
         BackupError::Call(error) => error.into(),
         BackupError::Request(message) => Failure::failed(message),
         error => Failure::failed(error),

@@ -1,11 +1,12 @@
 //! `dmq console`: serves the web console for a cluster.
 
-use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{path::PathBuf, process::ExitCode, sync::Arc};
 
 use clap::Args;
 use console::ConsoleOptions;
 use http_server::{HostPattern, KnownHosts};
-use runtime::{StartError, Tasks, telemetry::LogOptions};
+use launcher::up::{console::serve_console, options::CONSOLE_PORT};
+use runtime::{StartError, telemetry::LogOptions};
 use settings::services_json::{AuthorizationMode, SecurityConfig};
 use transport::Tls;
 
@@ -15,13 +16,6 @@ use crate::{
     security::anonymous_tls,
 };
 
-pub(super) const DEFAULT_PORT: u16 = 8080;
-
-const WORKER_THREADS: usize = 2;
-
-/// How long to wait for open requests at shutdown.
-const DRAIN_GRACE: Duration = Duration::from_secs(5);
-
 /// Serve the web console of a cluster.
 #[derive(Debug, Args)]
 pub(crate) struct ConsoleCommand {
@@ -29,7 +23,7 @@ pub(crate) struct ConsoleCommand {
     #[arg(long, env = "DMQ_CONSOLE_HOST", default_value = "localhost")]
     host: String,
     /// Port to listen on
-    #[arg(long, env = "DMQ_CONSOLE_PORT", default_value_t = DEFAULT_PORT)]
+    #[arg(long, env = "DMQ_CONSOLE_PORT", default_value_t = CONSOLE_PORT)]
     port: u16,
     /// Refuse all changes
     #[arg(long)]
@@ -55,18 +49,15 @@ impl ConsoleCommand {
         match cluster {
             Ok(cluster) => {
                 let log = self.log.clone();
-                runtime::executor::run_server(&log, WORKER_THREADS, self.serve(cluster))
+                serve_console(&log, Box::pin(self.bind(cluster)))
             }
             Err(failure) => failure.report(),
         }
     }
 
-    async fn serve(self, cluster: ObservedCluster) -> Result<(), StartError> {
+    async fn bind(self, cluster: ObservedCluster) -> Result<ConsoleOptions, StartError> {
         runtime::security::check_hosts(&cluster.security, [self.host.clone()]).await?;
-        let tasks = Tasks::new();
-        runtime::shutdown::watch_signals(&tasks)
-            .map_err(|error| StartError::Failed(format!("cannot watch signals: {error}")))?;
-        let options = ConsoleOptions {
+        Ok(ConsoleOptions {
             listener: runtime::listen::bind(&self.host, self.port).await?,
             hosts: KnownHosts::new([self.host.as_str()], &self.allowed_hosts),
             nodes: cluster.nodes,
@@ -77,9 +68,7 @@ impl ConsoleCommand {
             drills: None,
             logs: None,
             assets: self.assets,
-        };
-        console::start(options, &tasks);
-        tasks.supervise(DRAIN_GRACE).await.map_err(|error| StartError::Failed(error.to_string()))
+        })
     }
 }
 

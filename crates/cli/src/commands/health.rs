@@ -8,7 +8,7 @@ use std::{
 use clap::Args;
 use common::Endpoint;
 use futures_util::future::join_all;
-use http_api::{Check, Readiness, paths};
+use http_api::{Check, Readiness, routes};
 use itertools::Itertools as _;
 use metadata_client::{ForwardClient, ForwardRequest};
 use serde::Serialize;
@@ -69,8 +69,11 @@ impl HealthCommand {
         let tls = anonymous_tls(connection)?;
         let advice = tls_advice().filter(|_| tls.is_none());
         let client = ForwardClient::new(timeout, tls);
-        let (path, healthy) =
-            if self.live { (paths::LIVEZ, HealthStatus::Live) } else { (paths::READYZ, HealthStatus::Ready) };
+        let (path, healthy) = if self.live {
+            (routes::LIVEZ.path, HealthStatus::Live)
+        } else {
+            (routes::READYZ.path, HealthStatus::Ready)
+        };
         let check = async |address: &Endpoint| {
             let request = ForwardRequest::get(format!("{}{path}", address.url()));
             let (status, detail) = match client.read(request, timeout, RESPONSE_BYTES_MAX).await {

@@ -3,13 +3,11 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use launcher::node_process::run_node;
 use metadata_node::Options;
 use runtime::telemetry::LogOptions;
 
 use crate::{connection::ConnectionArgs, security::refuse_directory_of_server};
-
-/// Worker threads of the node's runtime. Its databases have their own threads.
-const WORKER_THREADS: usize = 2;
 
 /// Runs a metadata node.
 #[derive(Debug, Args)]
@@ -27,7 +25,6 @@ impl MetadataNodeCommand {
         }
         #[cfg(target_os = "linux")]
         allocator::enable_mimalloc();
-        let server = metadata_node::run(self.options);
-        runtime::executor::run_server(&self.log, WORKER_THREADS, server)
+        run_node(self.options, &self.log)
     }
 }

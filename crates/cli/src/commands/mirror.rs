@@ -9,36 +9,41 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use kafka_client::{Address, Cluster, ForeignCluster, TopicPartition};
+use feature_state::{
+    MIRROR_FEATURES,
+    schemas::mirroring::{SchemaCopy, SchemaMirror, set_source_urls, source_urls},
+};
+use kafka_client::{Address, TopicPartition};
 use mirror::{
     Controllers, Mirror, MirrorError,
+    check::Check,
     definition::{MirrorDefinition, Phase},
     permissions::MissingPermissions,
-    plan::{MirrorPlan, PlannedTopic, create, set_schemas, set_source_config},
-    promote::{Check, PromotedTopics, Promotion},
+    plan::{MirrorPlan, PlannedTopic, create, set_features, set_source_config},
+    promote::{PromotedTopics, Promotion},
     runner,
-    schemas::SchemaMirror,
     status::{MirrorStatus, TopicStatus},
     store::MirrorStore,
     switch_back::{ReturnedRecords, SwitchBack},
 };
 use serde::Serialize;
 use settings::{Quantity, SettingFamily};
-use tokio::time::sleep;
 
 use super::{
+    mirror_failure::failure,
     mirror_schemas::{self, SchemaPlan},
-    shared::{configs::complete_setting, execution::DryRunArgs, time::parse_timeout},
-    topic::parse_setting,
+    shared::{
+        configs::{complete_setting, parse_setting},
+        execution::DryRunArgs,
+        source::check_source,
+        time::parse_timeout,
+    },
 };
 use crate::{
     connection::ConnectionArgs,
-    exit::{Exit, Failure},
+    exit::Failure,
     output::{Render, Table, count, or_dash, say},
 };
-
-/// How long `dmq mirror run` waits before it retries.
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// Commands for mirrors.
 #[derive(Debug, Subcommand)]
@@ -205,7 +210,7 @@ impl MirrorCommand {
             Self::Promote(args) => Box::pin(args.run(controllers, connection)).await,
             Self::Back { name, topics, follow, accept, source } => {
                 let mirror = source.open(&name, controllers).await?;
-                if mirror.definition.schemas.is_some() {
+                if source_urls(&mirror.definition).is_some() {
                     say!(
                         "warning: schemas that were registered here are not copied back; use `dmq schema export`"
                     );
@@ -248,9 +253,9 @@ impl StartArgs {
                 check_source(&mirror.source_access, &mirror.source.cluster).await?;
                 set_source_config(&mirror, file).await.map_err(failure)?;
             }
-            if self.schemas.is_some() {
-                mirror.definition.schemas = self.schemas;
-                SchemaPlan::new(&mirror).await?.start(set_schemas(&mirror)).await?;
+            if let Some(urls) = self.schemas {
+                set_source_urls(&mut mirror.definition, urls);
+                SchemaPlan::new(&mirror).await?.start(set_features(&mirror)).await?;
             }
             mirror.store.set_stopped(&mirror.name, false, self.external).await.map_err(failure)?;
             copy_permissions(&mirror, false).await?;
@@ -258,10 +263,9 @@ impl StartArgs {
             say!("{process} will resume mirror `{name}` within a few seconds");
             return Ok(());
         }
-        let definition = MirrorDefinition {
+        let mut definition = MirrorDefinition {
             source: self.from.iter().map(Address::to_string).collect(),
             source_config,
-            schemas: self.schemas,
             replication_factor: self.replication_factor,
             topics: self.topics,
             prefix: self.prefix,
@@ -269,11 +273,14 @@ impl StartArgs {
             bytes_per_second: self.rate,
             without_acls: self.no_acls,
             external: self.external,
-            stopped: false,
+            ..MirrorDefinition::default()
         };
+        if let Some(urls) = self.schemas {
+            set_source_urls(&mut definition, urls);
+        }
         let mirror = Mirror::connect(name, definition, controllers).await.map_err(failure)?;
         check_source(&mirror.source_access, &mirror.source.cluster).await?;
-        let mut plan = MirrorPlan::new(&mirror).await.map_err(failure)?;
+        let mut plan = MirrorPlan::new(MIRROR_FEATURES, &mirror).await.map_err(failure)?;
         let schemas = SchemaPlan::new(&mirror).await?;
         plan.conflicts.extend_from_slice(&schemas.conflicts);
         plan.warnings.iter().for_each(|warning| say!("warning: {warning}"));
@@ -301,10 +308,7 @@ impl PromoteArgs {
         for subject in self.accept.iter().filter(|it| checks.iter().all(|check| check.subject != **it)) {
             say!("warning: --accept '{subject}' names none of the checks; copy a name from their list");
         }
-        for check in checks.iter_mut().filter(|check| !check.is_met && self.accept.contains(&check.subject)) {
-            check.is_met = true;
-            check.is_warning = true;
-        }
+        checks.iter_mut().for_each(|check| check.accept(&self.accept));
         let is_ready = checks.iter().all(|check| check.is_met);
         connection.output.emit(&CheckList(checks.into_iter().map(CheckReport::from).collect()))?;
         Ok(is_ready)
@@ -336,16 +340,12 @@ impl PromoteArgs {
 
     async fn run(self, controllers: Controllers, connection: &ConnectionArgs) -> Result<(), Failure> {
         let mirror = self.source.open(&self.name, controllers).await?;
-        let schemas = SchemaMirror::open(&mirror).await.map_err(failure)?;
         if self.schemas {
+            let schemas = SchemaMirror::open(&mirror).await.map_err(failure)?;
             return Box::pin(self.promote_schemas(schemas, connection)).await;
         }
-        let promotion = Promotion::new(&mirror, &self.topics).await.map_err(failure)?;
-        let mut checks = promotion.check(self.quiet).await;
-        // The source is quiet by now, so the schemas of all its records exist.
-        if let Some(schemas) = &schemas {
-            checks.extend(Box::pin(schemas.check_before_topics(self.execution.is_dry_run())).await);
-        }
+        let promotion = Promotion::new(MIRROR_FEATURES, &mirror, &self.topics).await.map_err(failure)?;
+        let checks = promotion.check(self.quiet, self.execution.is_dry_run()).await;
         if !self.report(checks, connection)? && !self.force {
             // After an interrupted promotion, no process copies the topics, so they would never
             // become ready unless the promotion is canceled.
@@ -376,16 +376,6 @@ impl PromoteArgs {
     }
 }
 
-/// Checks that this process can log in to another cluster.
-pub(super) async fn check_source(access: &ForeignCluster, cluster: &Cluster) -> Result<(), Failure> {
-    access.check().await.map_err(Failure::usage)?;
-    cluster.refresh_all().await.map(drop).map_err(|error| {
-        let advice = "check its address, and the TLS settings and the login in --source-config";
-        let exit = if error.is_retriable() { Exit::Unavailable } else { Exit::Failed };
-        Failure::new(exit, format!("cannot connect to the source: {error}; {advice}"))
-    })
-}
-
 /// Refuses the subjects whose failure means that records are missing.
 fn parse_subject(text: &str) -> Result<String, String> {
     match text {
@@ -403,7 +393,7 @@ async fn switch_back(
 ) -> Result<(), Failure> {
     let mut records = 0;
     loop {
-        let back = SwitchBack::new(mirror, topics, accepted).await.map_err(failure)?;
+        let back = SwitchBack::new(MIRROR_FEATURES, mirror, topics, accepted).await.map_err(failure)?;
         let which =
             if back.deleted().is_empty() { "all records" } else { "all records except the deleted ones" };
         let returned = Box::pin(copy_back(back, follow)).await?;
@@ -463,17 +453,10 @@ async fn copy_here(name: &str, source: &SourceArgs, controllers: &Controllers) -
     mirror.store.set_stopped(&mirror.name, false, true).await.map_err(failure)?;
     let owner = format!("process {}", std::process::id());
     say!("copying mirror `{name}` until Ctrl-C");
-    loop {
-        if let Err(error) = runner::run(name, &owner, controllers, source.source_config.as_deref()).await {
-            say!("{error}; trying again");
-        }
-        let found = mirror.store.find(name).await;
-        if found.is_ok_and(|found| found.is_none_or(|found| found.value.stopped)) {
-            return Ok(());
-        }
-        // Another process is running the mirror, or a cluster does not respond.
-        sleep(RETRY_PAUSE).await;
-    }
+    let report = |error: MirrorError| say!("{error}; trying again");
+    runner::run_until_stopped(MIRROR_FEATURES, &mirror, &owner, source.source_config.as_deref(), &report)
+        .await;
+    Ok(())
 }
 
 /// Prints the progress of `dmq mirror back` since the previous report.
@@ -486,8 +469,10 @@ fn print_progress(last: &ReturnedRecords, returned: &ReturnedRecords) {
     for group in returned.skipped_groups.difference(&last.skipped_groups) {
         say!("group `{group}` has made its own progress at the source and keeps its offsets there");
     }
-    for group in returned.unsupported_groups.difference(&last.unsupported_groups) {
-        say!("the source does not support share groups, so the offsets of `{group}` are not copied back");
+    for (group, kind) in
+        returned.unsupported_groups.iter().filter(|it| !last.unsupported_groups.contains_key(it.0))
+    {
+        say!("the source does not support {kind} groups, so the offsets of `{group}` are not copied back");
     }
     for (group, reason) in returned.refused_groups.iter().filter(|it| !last.refused_groups.contains_key(it.0))
     {
@@ -505,10 +490,11 @@ fn print_problems(status: &MirrorStatus) {
     if let Some(error) = &status.source_error {
         say!("mirror `{mirror}`: the source does not respond: {error}");
     }
+    let schemas = SchemaCopy::of(status);
     let is_copying = status.topics.is_empty()
         || status.topics.iter().any(|topic| topic.phase != Phase::Promoted)
-        || status.schemas.as_ref().is_some_and(|schemas| !schemas.promoted);
-    status.schemas.iter().for_each(|schemas| mirror_schemas::print_problems(mirror, schemas));
+        || schemas.as_ref().is_some_and(|schemas| !schemas.promoted);
+    schemas.iter().for_each(|schemas| mirror_schemas::print_problems(mirror, schemas));
     if status.stopped {
         say!("mirror `{mirror}` is stopped; continue with `dmq mirror start {mirror}`");
     } else if status.runner.is_none() && is_copying {
@@ -532,17 +518,6 @@ fn print_problems(status: &MirrorStatus) {
                 topic.topic
             );
         }
-    }
-}
-
-pub(super) fn failure(error: MirrorError) -> Failure {
-    match error {
-        MirrorError::Read(error @ backup::BackupError::Registry(_)) => super::backup::failure(error),
-        MirrorError::Call(error) => error.into(),
-        MirrorError::Cluster(error) => error.into(),
-        MirrorError::Produce(error) => error.into(),
-        MirrorError::Consume(error) => error.into(),
-        error => Failure::failed(error),
     }
 }
 
@@ -585,7 +560,7 @@ impl Render for StatusList {
                     or_dash(mirror.runner.clone()),
                 ]);
             }
-            if let Some(schemas) = &mirror.schemas {
+            if let Some(schemas) = &SchemaCopy::of(mirror) {
                 table.row([
                     mirror.mirror.clone(),
                     "(schemas)".to_owned(),

@@ -1,13 +1,12 @@
 //! The parts of `dmq mirror` that concern the schema registry.
 
-use backup::schemas::{RegistryContent, SchemaRegistry};
-use mirror::{
-    Controllers, Mirror, MirrorError,
-    schemas::{self, SchemaCopy, SchemaMirror},
-    store::MirrorStore,
+use feature_state::schemas::{
+    RegistryContent, SchemaRegistry,
+    mirroring::{self, RegistryRelease, SchemaCopy, SchemaMirror, source_urls},
 };
+use mirror::{Controllers, Mirror, MirrorError};
 
-use super::mirror::failure;
+use super::mirror_failure::failure;
 use crate::{
     exit::Failure,
     output::{count, say},
@@ -24,7 +23,7 @@ pub(super) struct SchemaPlan<'a> {
 impl<'a> SchemaPlan<'a> {
     /// Reads the source's registry, and prints the warnings.
     pub(super) async fn new(mirror: &'a Mirror) -> Result<Self, Failure> {
-        if let Some(urls) = &mirror.definition.schemas {
+        if let Some(urls) = source_urls(&mirror.definition) {
             SchemaRegistry::foreign(urls, mirror.source_config.as_deref()).await.map_err(Failure::usage)?;
         }
         let Some(registries) = SchemaMirror::open(mirror).await.map_err(failure)? else {
@@ -61,32 +60,18 @@ impl<'a> SchemaPlan<'a> {
 }
 
 /// Ends the mirroring of the registry before a mirror is deleted. Returns whether this is all that
-/// remained of the mirror, as after an interrupted start or a recovery of the metadata.
+/// remained of the mirror.
 pub(super) async fn release(name: &str, controllers: &Controllers) -> Result<bool, Failure> {
-    let store = MirrorStore::new(controllers.metadata.clone());
-    let found = store.find(name).await.map_err(failure)?;
-    if found.as_ref().is_some_and(|found| found.value.schemas.is_none())
-        && store.schemas(name).await.map_err(failure)?.is_none()
-    {
-        return Ok(false);
-    }
-    let is_released = match schemas::release(name, controllers).await {
-        Ok(is_released) => is_released,
-        // The name is probably mistyped, which the caller reports.
-        Err(error) if found.is_none() => {
-            say!("warning: {error}");
-            false
+    let release = mirroring::release(name, controllers).await.map_err(failure)?;
+    match &release {
+        RegistryRelease::NotMirrored => {}
+        RegistryRelease::Released | RegistryRelease::ReleasedOrphan => {
+            say!("the registry accepts new versions again, with ids far above those of the source");
         }
-        Err(error) => return Err(failure(error)),
-    };
-    if is_released {
-        say!("the registry accepts new versions again, with ids far above those of the source");
+        // The name is probably mistyped, which the caller reports.
+        RegistryRelease::Unknown(error) => say!("warning: {error}"),
     }
-    if is_released && found.is_none() {
-        store.delete_schemas(name).await.map_err(failure)?;
-        return Ok(true);
-    }
-    Ok(false)
+    Ok(matches!(release, RegistryRelease::ReleasedOrphan))
 }
 
 pub(super) fn print_problems(mirror: &str, schemas: &SchemaCopy) {

@@ -15,7 +15,7 @@ use http_api::{
     query::RaftLogQuery,
 };
 use metadata_client::{HttpClient, api, survey};
-use runtime::StartError;
+use operations::recovery::plan::database_failure;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -118,16 +118,6 @@ pub(super) fn stopped_node(
         data_dir: location.data_dir.clone(),
         allowed_hosts: Vec::new(),
     }
-}
-
-/// Converts a database error of a stopped node to a `Failure`.
-pub(super) fn database_failure(id: NodeId, error: &StartError) -> Failure {
-    let exit = match error.exit_code() {
-        2 => Exit::Usage,
-        3 => Exit::Refused,
-        _ => Exit::Failed,
-    };
-    Failure::new(exit, format!("the database operation failed on node {id}: {error}"))
 }
 
 /// Commands for members of the quorum.

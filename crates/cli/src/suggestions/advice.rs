@@ -2,7 +2,11 @@
 
 use explain::text::shell_word;
 
-use super::{cluster_options::is_cluster_option, is_name, option_value, records::advise_on_records};
+use super::{
+    cluster_options::is_cluster_option,
+    records::advise_on_records,
+    words::{is_name, option_value},
+};
 
 const STOP_BROKER: &str = "stop the process of the broker with SIGTERM; to remove the broker, \
                            first move its replicas with `dmq broker drain BROKER`";

@@ -3,7 +3,7 @@
 
 use explain::text::shell_word;
 
-use super::{is_valid, option_value};
+use super::words::{is_valid, option_value};
 
 /// The options of `dmq` that select a cluster.
 const CLUSTER_OPTIONS: [&str; 3] = ["--context", "--metadata", "--services"];

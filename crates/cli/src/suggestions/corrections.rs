@@ -5,11 +5,12 @@ use std::{iter, path::Path};
 
 use clap::CommandFactory as _;
 use explain::text::shell_word;
+use operations::setting_names::convert_to_ms;
 use record_service::condition::Condition;
 use settings::SettingFamily;
 
-use super::{is_name, is_valid, option_value, script_name};
-use crate::{args::CommandLine, commands::shared::configs::convert_to_ms};
+use super::words::{is_name, is_valid, option_value, script_name};
+use crate::args::CommandLine;
 
 /// Verbs with similar meanings. Each `dmq` noun supports only some of them.
 const SIMILAR_VERBS: [&[&str]; 5] = [

@@ -6,8 +6,8 @@ use clap::CommandFactory as _;
 use itertools::Itertools as _;
 use settings::SettingFamily;
 
-use super::is_name;
-use crate::{args::CommandLine, commands::consume::Position};
+use super::words::is_name;
+use crate::{args::CommandLine, commands::consume::parse_position};
 
 /// Stands for the value of the refused option in [`OPTIONS`].
 const VALUE: &str = "{}";
@@ -243,7 +243,7 @@ pub(super) fn replace_values(words: &[String]) -> Vec<String> {
             }
             ("job", "--state", Some("failed")) => vec!["--state", "dead"],
             ("consume", "-o", Some(end)) if end.starts_with("e@") => vec!["--to", end],
-            ("consume", "-o", Some(start)) if start.parse::<Position>().is_ok() => vec!["--from", start],
+            ("consume", "-o", Some(start)) if parse_position(start).is_ok() => vec!["--from", start],
             ("consume", "--format", Some("json" | "jsonl"))
             | ("consume", "--encoding" | "--value-encoding" | "--key-encoding", Some("hex" | "base64")) => {
                 vec!["--json"]

@@ -2,7 +2,8 @@
 //! `--execute`. A suggestion must not affect more records than the command that the user typed.
 
 use super::{
-    PARTITION_OPTIONS, cluster_options::is_cluster_option, find_command, is_name, is_valid, option_name,
+    cluster_options::is_cluster_option,
+    words::{is_name, is_valid, option_name},
 };
 
 /// Options of other tools that answer a question.
@@ -12,11 +13,11 @@ const CONFIRMATIONS: [&str; 5] = ["-f", "--force", "-y", "--yes", "--no-confirm"
 const FLAGS: [&str; 6] =
     ["--execute", "--dry-run", "--reset-offsets", "--to-earliest", "--to-latest", "--all-topics"];
 
+/// Options that other tools use to limit a reset to partitions.
+pub(super) const PARTITION_OPTIONS: [&str; 3] = ["--partition", "--partitions", "-p"];
+
 /// Options that other tools use for the first record that remains.
 const TRIM_POSITIONS: [&str; 5] = ["--before", "--older-than", "--before-offset", "--offset", "-o"];
-
-/// Explains a suggestion that changes nothing yet.
-const ADD_EXECUTE: &str = "it only shows its plan; add `--execute` to apply the plan at once";
 
 /// Separates names from options and their values. The value of a flag is empty.
 fn split_options<'a>(args: &[&'a str]) -> (Vec<&'a str>, Vec<(&'a str, &'a str)>) {
@@ -84,11 +85,4 @@ pub(super) fn find_extra_names<'a>(words: &[&'a str]) -> Vec<&'a str> {
 pub(super) fn is_topic(arg: &str) -> bool {
     let name = arg.split_once(':').map_or(arg, |(name, _)| name);
     is_name(name) && !name.starts_with(|char: char| char.is_ascii_digit())
-}
-
-/// Mentions `--execute`, if the suggested command needs it and accounts for all arguments.
-pub(super) fn explain_plan(command: &str, words: &[&str]) -> Option<String> {
-    let has_plan = command.starts_with("dmq topic trim ") || command.starts_with("dmq group reset ");
-    let executed = find_command(&[words, &["--execute"]].concat())?;
-    (has_plan && executed == format!("{command} --execute")).then(|| ADD_EXECUTE.to_owned())
 }

@@ -4,8 +4,8 @@ use explain::text::shell_word;
 use itertools::Itertools as _;
 
 use super::{
-    is_name, option_value,
     rewrites::{rewrite, split_assignments},
+    words::{is_name, option_value},
 };
 
 const VALUE_OPTIONS: [&str; 6] = ["--value", "-v", "--message", "-m", "--data", "--payload"];

@@ -11,8 +11,8 @@ use explain::text::shell_word;
 use itertools::Itertools as _;
 
 use super::{
-    is_name,
     options::{replace_argument, replace_values},
+    words::is_name,
 };
 use crate::{args::CommandLine, commands::produce::separator_in_format};
 

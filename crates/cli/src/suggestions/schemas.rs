@@ -4,10 +4,9 @@
 use explain::text::shell_word;
 
 use super::{
-    is_name, option_value,
     records::{take_argument, take_flag, take_value},
     rewrites::{correct_options, split_assignments},
-    script_name,
+    words::{is_name, option_value, script_name},
 };
 
 /// The words before the verb.

@@ -9,9 +9,10 @@ use clap::{
 use itertools::Itertools as _;
 
 use super::{
-    is_name, keep_cluster,
+    keep_cluster,
     options::{essential_words, find_subcommand},
     rewrites::correct_options,
+    words::is_name,
 };
 use crate::args::CommandLine;
 

@@ -9,7 +9,6 @@ pub mod queues;
 use access::{AclFilter, scram::ScramMechanism};
 use bytes::Bytes;
 use common::{BrokerId, MetadataVersion, NodeId, Offset, PartitionId, TopicId};
-use http::Method;
 use http_api::{
     AlterTopicRequest, BrokerInfo, ClusterImage, ClusterMetadata, ControllerInfo, CreateTopicRequest,
     HeartbeatRequest, HeartbeatResponse, HistoryEntry, Livez, PartitionLeader, RaftLogEntry, RaftMember,
@@ -33,7 +32,6 @@ use http_api::{
     isr::{AlterIsrRequest, AlterIsrResponse},
     logs::{LogLine, LogsQuery},
     members::{AddMemberRequest, MembersResponse, TransferLeaderRequest, TransferLeaderResponse},
-    paths,
     producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
     query::{
         ClusterQuery, Consistency, DeleteTopicQuery, DiffQuery, HistoryQuery, RaftEventsQuery, RaftLogQuery,
@@ -43,6 +41,7 @@ use http_api::{
     raft::RaftEvent,
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
     records::{RecordTrace, TopicWriters},
+    routes,
     storage::StoredLogList,
     suspicions::{SuspicionRequest, SuspicionResponse},
     tiers::PublishTierRequest,
@@ -59,35 +58,35 @@ use crate::call::Call;
 
 /// Returns the controller. [`crate::ControllerDiscovery`] sends this call to all nodes.
 pub fn controller() -> Call<ControllerInfo> {
-    Call::read(paths::CONTROLLER)
+    Call::to(&routes::GET_CONTROLLER, &[])
 }
 
 /// Returns the identity of a process.
 pub fn livez() -> Call<Livez> {
-    Call::read(paths::LIVEZ)
+    Call::to(&routes::LIVEZ, &[])
 }
 
 /// Returns a process's readiness checks. A process that is not ready responds with 503, which this
 /// call reports as an error.
 pub fn readyz() -> Call<Readiness> {
-    Call::read(format!("{}?verbose=true", paths::READYZ))
+    Call::read(format!("{}?verbose=true", routes::READYZ.path))
 }
 
 /// Returns the state of a broker and its replicas.
 pub fn storage_status() -> Call<http_api::StorageStatus> {
-    Call::read(paths::STORAGE_STATUS)
+    Call::to(&routes::STORAGE_STATUS, &[])
 }
 
 /// Returns the metadata of the whole cluster.
 pub fn cluster() -> Call<ClusterImage> {
-    Call::read(paths::CLUSTER)
+    Call::to(&routes::GET_CLUSTER, &[])
 }
 
 /// Requests the changes since a version, or the full image without one.
 pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
     let query = ClusterQuery { since, ..ClusterQuery::default() };
     // The parser of an untagged enum first builds a tree that is many times as large as the JSON.
-    Call::read(paths::CLUSTER).query(&query).parsed_by(|json| {
+    Call::to(&routes::GET_CLUSTER, &[]).query(&query).parsed_by(|json| {
         let deltas = serde_json::from_slice(json).map(ClusterMetadata::Deltas);
         deltas.or_else(|_| serde_json::from_slice(json).map(ClusterMetadata::Full))
     })
@@ -97,7 +96,7 @@ pub fn cluster_update(since: Option<MetadataVersion>) -> Call<ClusterMetadata> {
 /// quorum.
 pub fn latest_cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
     let consistency = Consistency::Linearizable;
-    Call::read(paths::CLUSTER).query(&ClusterQuery {
+    Call::to(&routes::GET_CLUSTER, &[]).query(&ClusterQuery {
         since: Some(since),
         consistency,
         ..ClusterQuery::default()
@@ -108,18 +107,18 @@ pub fn latest_cluster_since(since: MetadataVersion) -> Call<ClusterMetadata> {
 /// a quorum.
 pub fn latest_cluster() -> Call<ClusterImage> {
     let query = ClusterQuery { consistency: Consistency::Linearizable, ..ClusterQuery::default() };
-    Call::read(paths::CLUSTER).query(&query)
+    Call::to(&routes::GET_CLUSTER, &[]).query(&query)
 }
 
 /// Returns the full cluster metadata as of the version or time in `query`. The query must not set
 /// `since`.
 pub fn cluster_image(query: &ClusterQuery) -> Call<ClusterImage> {
-    Call::read(paths::CLUSTER).query(query)
+    Call::to(&routes::GET_CLUSTER, &[]).query(query)
 }
 
 /// Returns all topics, sorted by name.
 pub fn topics() -> Call<Vec<TopicInfo>> {
-    Call::read(paths::TOPICS)
+    Call::to(&routes::LIST_TOPICS, &[])
 }
 
 /// Returns all topics, with every change that was acknowledged before the call. Requires a quorum.
@@ -129,22 +128,22 @@ pub fn latest_topics() -> Call<Vec<TopicInfo>> {
 
 /// Returns a topic.
 pub fn topic(name: &str) -> Call<TopicInfo> {
-    Call::read(paths::topic(name))
+    Call::to(&routes::GET_TOPIC, &[&name])
 }
 
 /// Creates a topic.
 pub fn create_topic(request: &CreateTopicRequest) -> Call<TopicInfo> {
-    Call::write(Method::POST, paths::TOPICS).json(request)
+    Call::to(&routes::CREATE_TOPIC, &[]).json(request)
 }
 
 /// Adds partitions to a topic, or changes its settings.
 pub fn alter_topic(name: &str, request: &AlterTopicRequest) -> Call<TopicInfo> {
-    Call::write(Method::PATCH, paths::topic(name)).json(request)
+    Call::to(&routes::ALTER_TOPIC, &[&name]).json(request)
 }
 
 /// Deletes the topic that has this name now.
 pub fn delete_topic(name: &str) -> Call<()> {
-    Call::write(Method::DELETE, paths::topic(name))
+    Call::to(&routes::DELETE_TOPIC, &[&name])
 }
 
 /// Deletes a topic with its records. It takes no room from the deleted topics that can be restored.
@@ -159,48 +158,48 @@ pub fn delete_topic_by_id(name: &str, id: TopicId, purge: bool) -> Call<()> {
 
 /// Returns the deleted topics that can be restored. The oldest deletion comes first.
 pub fn deleted_topics() -> Call<Vec<DeletedTopic>> {
-    Call::read(paths::DELETED_TOPICS)
+    Call::to(&routes::LIST_DELETED_TOPICS, &[])
 }
 
 /// Restores a deleted topic.
 pub fn restore_topic(id: TopicId, request: &RestoreTopicRequest) -> Call<TopicInfo> {
-    Call::write(Method::POST, paths::deleted_topic(id)).json(request)
+    Call::to(&routes::RESTORE_TOPIC, &[&id]).json(request)
 }
 
 /// Deletes the records of a deleted topic, after which it cannot be restored.
 pub fn purge_topic(id: TopicId) -> Call<()> {
-    Call::write(Method::DELETE, paths::deleted_topic(id))
+    Call::to(&routes::PURGE_TOPIC, &[&id])
 }
 
 /// Raises the leader epochs of a topic.
 pub fn raise_leader_epochs(request: &RaiseLeaderEpochsRequest) -> Call<()> {
-    Call::write(Method::POST, paths::LEADER_EPOCHS).json(request)
+    Call::to(&routes::RAISE_LEADER_EPOCHS, &[]).json(request)
 }
 
 /// Returns the complete metadata: one JSON record per broker, group of settings, user and topic.
 pub fn snapshot() -> Call<Vec<Box<RawValue>>> {
     let query = ReadQuery { consistency: Consistency::Linearizable };
-    Call::read(paths::SNAPSHOT).query(&query)
+    Call::to(&routes::GET_SNAPSHOT, &[]).query(&query)
 }
 
 /// Lists the logs on a broker's disk.
 pub fn stored_logs() -> Call<StoredLogList> {
-    Call::read(paths::STORAGE_LOGS)
+    Call::to(&routes::STORED_LOGS, &[])
 }
 
 /// Returns a broker's copy of the metadata, in the same format as [`snapshot`].
 pub fn stored_snapshot() -> Call<Vec<Box<RawValue>>> {
-    Call::read(paths::STORAGE_SNAPSHOT)
+    Call::to(&routes::STORED_SNAPSHOT, &[])
 }
 
 /// Makes a broker delay its transaction markers.
 pub fn hold_markers(request: &HoldMarkersRequest) -> Call<HoldMarkersResponse> {
-    Call::leader(Method::POST, paths::MARKER_HOLD).json(request)
+    Call::without_key(&routes::HOLD_MARKERS, &[]).json(request)
 }
 
 /// Pauses log compaction on a broker.
 pub fn pause_compaction(request: &PauseCompactionRequest) -> Call<PauseCompactionResponse> {
-    Call::leader(Method::POST, paths::COMPACTION_PAUSE).json(request)
+    Call::without_key(&routes::PAUSE_COMPACTION, &[]).json(request)
 }
 
 /// Imports record batches. Only the partition's leader accepts this call.
@@ -210,40 +209,43 @@ pub fn import_records(
     query: &ImportQuery,
     records: Bytes,
 ) -> Call<ImportResponse> {
-    let mut call = Call::leader(Method::POST, paths::import(topic, partition)).query(query);
+    let mut call = Call::without_key(&routes::IMPORT_RECORDS, &[&topic, &partition]).query(query);
     call.body = Some(records);
     call
 }
 
 /// Returns the leader of a partition.
 pub fn partition_leader(topic_name: &str, partition: PartitionId) -> Call<PartitionLeader> {
-    Call::read(paths::partition_leader(topic_name, partition))
+    Call::to(&routes::GET_PARTITION_LEADER, &[&topic_name, &partition])
 }
 
 /// Returns all brokers, sorted by id.
 pub fn brokers() -> Call<Vec<BrokerInfo>> {
-    Call::read(paths::BROKERS)
+    Call::to(&routes::LIST_BROKERS, &[])
 }
 
 /// Returns a broker.
 pub fn broker(id: BrokerId) -> Call<BrokerInfo> {
-    Call::read(paths::broker(id))
+    Call::to(&routes::GET_BROKER, &[&id])
 }
 
 /// Registers a broker process. Can be retried without an idempotency key, because the same
 /// incarnation keeps its registration.
 pub fn register_broker(request: &RegisterBrokerRequest) -> Call<RegisterBrokerResponse> {
-    Call::leader(Method::POST, paths::BROKERS).json(request)
+    Call::without_key(&routes::REGISTER_BROKER, &[]).json(request)
 }
 
 /// Removes a broker that has no replicas.
 pub fn remove_broker(id: BrokerId) -> Call<()> {
-    Call::write(Method::DELETE, paths::broker(id))
+    Call::to(&routes::REMOVE_BROKER, &[&id])
 }
 
 /// Returns one broker's stored settings, or the cluster-wide settings if `id` is `None`.
 pub fn broker_configs(id: Option<BrokerId>) -> Call<BrokerConfigsInfo> {
-    Call::read(paths::broker_configs(id))
+    match id {
+        Some(id) => Call::to(&routes::GET_BROKER_CONFIGS, &[&id]),
+        None => Call::to(&routes::GET_CLUSTER_BROKER_CONFIGS, &[]),
+    }
 }
 
 /// Changes one broker's stored settings, or the cluster-wide settings if `id` is `None`.
@@ -251,137 +253,141 @@ pub fn alter_broker_configs(
     id: Option<BrokerId>,
     request: &AlterBrokerConfigsRequest,
 ) -> Call<BrokerConfigsInfo> {
-    Call::write(Method::PATCH, paths::broker_configs(id)).json(request)
+    let call = match id {
+        Some(id) => Call::to(&routes::ALTER_BROKER_CONFIGS, &[&id]),
+        None => Call::to(&routes::ALTER_CLUSTER_BROKER_CONFIGS, &[]),
+    };
+    call.json(request)
 }
 
 /// Returns the groups that have their own settings.
 pub fn all_group_configs() -> Call<Vec<GroupConfigsInfo>> {
-    Call::read(paths::GROUP_CONFIGS)
+    Call::to(&routes::LIST_GROUP_CONFIGS, &[])
 }
 
 /// Returns the settings that are stored for a group.
 pub fn group_configs(id: &str) -> Call<GroupConfigsInfo> {
-    Call::read(paths::group_configs(id))
+    Call::to(&routes::GET_GROUP_CONFIGS, &[&id])
 }
 
 /// Changes the settings that are stored for a group.
 pub fn alter_group_configs(id: &str, request: &AlterGroupConfigsRequest) -> Call<GroupConfigsInfo> {
-    Call::write(Method::PATCH, paths::group_configs(id)).json(request)
+    Call::to(&routes::ALTER_GROUP_CONFIGS, &[&id]).json(request)
 }
 
 /// Adds and removes ACLs.
 pub fn alter_acls(request: &AlterAclsRequest) -> Call<AlterAclsResponse> {
-    Call::write(Method::POST, paths::ACLS).json(request)
+    Call::to(&routes::ALTER_ACLS, &[]).json(request)
 }
 
 /// Returns the ACLs that match a filter.
 pub fn acls(filter: &AclFilter) -> Call<AclList> {
-    Call::read(paths::ACLS).query(filter)
+    Call::to(&routes::LIST_ACLS, &[]).query(filter)
 }
 
 /// Returns all users with a password, a token or a role.
 pub fn users() -> Call<Vec<UserInfo>> {
-    Call::read(paths::USERS)
+    Call::to(&routes::LIST_USERS, &[])
 }
 
 /// Sets the password of a user.
 pub fn set_password(user: &str, request: &SetPasswordRequest) -> Call<SetPasswordResponse> {
-    Call::write(Method::PUT, paths::user_password(user)).json(request)
+    Call::to(&routes::SET_USER_PASSWORD, &[&user]).json(request)
 }
 
 /// Grants a role to a user.
 pub fn add_role(user: &str, role: &str) -> Call<RolesChanged> {
-    Call::write(Method::PUT, paths::user_role(user, role))
+    Call::to(&routes::ADD_ROLE, &[&user, &role])
 }
 
 /// Removes a role from a user.
 pub fn remove_role(user: &str, role: &str) -> Call<RolesChanged> {
-    Call::write(Method::DELETE, paths::user_role(user, role))
+    Call::to(&routes::REMOVE_ROLE, &[&user, &role])
 }
 
 /// Deletes the password, the tokens and the roles of a user.
 pub fn delete_user(user: &str) -> Call<CredentialDeleted> {
-    Call::write(Method::DELETE, paths::user(user))
+    Call::to(&routes::DELETE_USER, &[&user])
 }
 
 /// Creates an API token.
 pub fn create_token(user: &str, request: &CreateTokenRequest) -> Call<CreateTokenResponse> {
-    Call::write(Method::POST, paths::user_tokens(user)).json(request)
+    Call::to(&routes::CREATE_TOKEN, &[&user]).json(request)
 }
 
 /// Deletes an API token.
 pub fn delete_token(user: &str, token: &str) -> Call<CredentialDeleted> {
-    Call::write(Method::DELETE, paths::user_token(user, token))
+    Call::to(&routes::DELETE_TOKEN, &[&user, &token])
 }
 
 /// Sets the password of a user for one mechanism.
 pub fn set_credential(user: &str, request: &SetCredentialRequest) -> Call<SetPasswordResponse> {
-    Call::write(Method::PUT, paths::user_credentials(user)).json(request)
+    Call::to(&routes::SET_USER_CREDENTIAL, &[&user]).json(request)
 }
 
 /// Deletes the password of a user for one mechanism.
 pub fn delete_credential(user: &str, mechanism: ScramMechanism) -> Call<CredentialDeleted> {
-    Call::write(Method::DELETE, paths::user_credential(user, mechanism))
+    Call::to(&routes::DELETE_USER_CREDENTIAL, &[&user, &mechanism])
 }
 
 /// Returns the requests that one process would refuse if permissions were enforced.
 pub fn would_refuse() -> Call<WouldRefuse> {
-    Call::read(paths::WOULD_REFUSE)
+    Call::to(&routes::WOULD_REFUSE, &[])
 }
 
 /// Lists all quotas.
 pub fn quotas() -> Call<QuotaList> {
-    Call::read(paths::QUOTAS)
+    Call::to(&routes::LIST_QUOTAS, &[])
 }
 
 /// Changes the quotas of a user, a client id or an address.
 pub fn alter_quotas(request: &AlterQuotasRequest) -> Call<QuotaList> {
-    Call::write(Method::PATCH, paths::QUOTAS).json(request)
+    Call::to(&routes::ALTER_QUOTAS, &[]).json(request)
 }
 
 /// Sends the heartbeat of a broker.
 pub fn heartbeat(id: BrokerId, request: &HeartbeatRequest) -> Call<HeartbeatResponse> {
-    Call::leader(Method::POST, paths::heartbeat(id)).json(request)
+    Call::without_key(&routes::HEARTBEAT, &[&id]).json(request)
 }
 
 /// Changes ISRs with compare-and-set.
 pub fn alter_isr(request: &AlterIsrRequest) -> Call<AlterIsrResponse> {
-    Call::write(Method::POST, paths::ISR).json(request)
+    Call::to(&routes::ALTER_ISR, &[]).json(request)
 }
 
 /// Publishes the records of a partition in object storage.
 pub fn publish_tier(request: &PublishTierRequest) -> Call<()> {
-    Call::write(Method::POST, paths::TIERS).json(request)
+    Call::to(&routes::PUBLISH_TIER, &[]).json(request)
 }
 
 /// Reports that a broker may have failed. The controller then checks it immediately.
 pub fn suspect(request: &SuspicionRequest) -> Call<SuspicionResponse> {
-    Call::leader(Method::POST, paths::SUSPICIONS).json(request)
+    Call::without_key(&routes::SUSPECT_BROKER, &[]).json(request)
 }
 
 /// Runs preferred leader elections, or unclean elections for leaderless partitions.
 pub fn elect_leaders(request: &ElectLeadersRequest) -> Call<ElectLeadersResponse> {
-    Call::write(Method::POST, paths::ELECTIONS).json(request)
+    Call::to(&routes::ELECT_LEADERS, &[]).json(request)
 }
 
 /// Moves replicas to other brokers, or cancels such moves.
 pub fn reassign_partitions(request: &ReassignRequest) -> Call<ReassignResponse> {
-    Call::write(Method::POST, paths::REASSIGNMENTS).json(request)
+    Call::to(&routes::REASSIGN_PARTITIONS, &[]).json(request)
 }
 
 /// Returns the ongoing reassignments.
 pub fn reassignments() -> Call<Vec<ReassignmentInfo>> {
-    Call::read(paths::REASSIGNMENTS)
+    Call::to(&routes::LIST_REASSIGNMENTS, &[])
 }
 
 /// Creates an internal topic on behalf of a broker.
 pub fn create_internal_topic(request: &CreateInternalTopicRequest) -> Call<TopicInfo> {
-    Call::write(Method::POST, paths::INTERNAL_TOPICS).json(request)
+    Call::to(&routes::CREATE_INTERNAL_TOPIC, &[]).json(request)
 }
 
 /// Returns a page of groups. Only brokers handle this and the other group calls.
 pub fn groups(query: &GroupsQuery) -> Call<Vec<GroupListEntry>> {
-    Call::read(paths::GROUPS).query(query)
+    Call::to(&routes::LIST_GROUPS, &[]).query(query)
 }
 
 /// Returns the groups of all pages from `first` on. `send` sends the call for one page.
@@ -407,72 +413,70 @@ where
 
 /// Returns a consumer group with its members and offsets.
 pub fn group(id: &str) -> Call<GroupInfo> {
-    Call::read(paths::group(id))
+    Call::to(&routes::GET_GROUP, &[&id])
 }
 
 /// Lists the states of share groups that one broker stores.
 pub fn share_states() -> Call<ShareStateList> {
-    Call::read(paths::SHARE_STATES)
+    Call::to(&routes::LIST_SHARE_STATES, &[])
 }
 
 /// Marks records as finished for a share group. Only the partition's leader accepts this call.
 pub fn finish_records(id: &str, records: FinishedRecords) -> Call<serde::de::IgnoredAny> {
-    Call::leader(Method::POST, paths::group_partitions(id)).json(&GroupPartitionsRequest::Finish(records))
+    Call::without_key(&routes::LEAD_GROUP_PARTITIONS, &[&id]).json(&GroupPartitionsRequest::Finish(records))
 }
 
 /// Resets the offsets of a group that has no members. With `dry_run`, only previews the result.
 /// Only a dry run can be retried, because brokers do not support idempotency keys.
 pub fn reset_group(id: &str, request: &ResetGroupRequest) -> Call<ResetGroupResponse> {
-    let method = Method::POST;
-    let path = paths::group_offsets(id);
-    let call = if request.dry_run { Call::write(method, path) } else { Call::leader(method, path) };
-    call.json(request)
+    let call = if request.dry_run { Call::to } else { Call::without_key };
+    call(&routes::RESET_GROUP, &[&id]).json(request)
 }
 
 /// Deletes a group without members, including its offsets. Cannot be retried, because brokers do
 /// not support idempotency keys.
 pub fn delete_group(id: &str) -> Call<()> {
-    Call::leader(Method::DELETE, paths::group(id))
+    Call::without_key(&routes::DELETE_GROUP, &[&id])
 }
 
 /// Returns dead letters of a share group.
 pub fn dead_letters(group: &str, query: &DeadLettersQuery) -> Call<DeadLetters> {
-    Call::read(paths::group_dead(group)).query(query)
+    Call::to(&routes::LIST_DEAD_LETTERS, &[&group]).query(query)
 }
 
 /// Redrives a share group's dead letters. Safe to retry: each dead letter is redriven only once.
 pub fn redrive(group: &str, request: &RedriveRequest) -> Call<RedriveResponse> {
-    Call::write(Method::POST, paths::group_redrive(group)).json(request)
+    Call::to(&routes::REDRIVE_DEAD_LETTERS, &[&group]).json(request)
 }
 
 /// Returns the connected Kafka clients. Only brokers handle this call and the next two.
 pub fn connections() -> Call<ConnectedClients> {
-    Call::read(paths::CONNECTIONS)
+    Call::to(&routes::LIST_CONNECTIONS, &[])
 }
 
 /// Returns the clients that write to a topic.
 pub fn writers(topic: &str) -> Call<TopicWriters> {
-    Call::read(paths::writers(topic))
+    Call::to(&routes::LIST_WRITERS, &[&topic])
 }
 
 /// Returns the client that wrote a record.
 pub fn record_trace(topic: &str, partition: PartitionId, offset: Offset) -> Call<RecordTrace> {
-    Call::read(paths::record_trace(topic, partition, offset))
+    Call::to(&routes::TRACE_RECORD, &[&topic, &partition, &offset])
 }
 
 /// Appends entries to the audit log. Only the audit topic's leader handles this call.
 pub fn append_audit(request: &AppendAuditRequest) -> Call<AppendAuditResponse> {
-    Call::leader(Method::POST, paths::AUDIT).json(request)
+    Call::without_key(&routes::APPEND_AUDIT, &[]).json(request)
 }
 
 /// Allocates a block of producer ids.
 pub fn allocate_producer_ids(request: &AllocateProducerIdsRequest) -> Call<AllocateProducerIdsResponse> {
-    Call::write(Method::POST, paths::PRODUCER_IDS).json(request)
+    Call::to(&routes::ALLOCATE_PRODUCER_IDS, &[]).json(request)
 }
 
 /// Returns the current feature level.
 pub fn feature_level() -> Call<FeatureLevel> {
-    Call::read(paths::FEATURES)
+    Call::to(&routes::GET_FEATURE_LEVEL, &[])
 }
 
 /// Returns the feature level and the metadata version, with every change that was acknowledged
@@ -483,60 +487,60 @@ pub fn latest_feature_level() -> Call<FeatureLevel> {
 
 /// Raises the feature level.
 pub fn set_feature_level(request: &SetFeatureLevelRequest) -> Call<FeatureLevel> {
-    Call::write(Method::POST, paths::FEATURES).json(request)
+    Call::to(&routes::SET_FEATURE_LEVEL, &[]).json(request)
 }
 
 /// Returns the metadata events.
 pub fn history(query: &HistoryQuery) -> Call<Vec<HistoryEntry>> {
-    Call::read(paths::HISTORY).query(query)
+    Call::to(&routes::GET_HISTORY, &[]).query(query)
 }
 
 /// Returns the differences between the metadata at two points in time.
 pub fn metadata_diff(query: &DiffQuery) -> Call<MetadataDiff> {
-    Call::read(paths::DIFF).query(query)
+    Call::to(&routes::GET_DIFF, &[]).query(query)
 }
 
 /// Returns the recent log lines of the process that responds.
 pub fn logs(query: &LogsQuery) -> Call<Vec<LogLine>> {
-    Call::read(paths::LOGS).query(query)
+    Call::to(&routes::GET_LOGS, &[]).query(query)
 }
 
 /// Returns the Raft state of the node that responds.
 pub fn raft_status() -> Call<RaftStatus> {
-    Call::read(paths::RAFT_STATUS)
+    Call::to(&routes::GET_RAFT_STATUS, &[])
 }
 
 /// Returns entries from the Raft log of the node that responds.
 pub fn raft_log(query: &RaftLogQuery) -> Call<Vec<RaftLogEntry>> {
-    Call::read(paths::RAFT_LOG).query(query)
+    Call::to(&routes::GET_RAFT_LOG, &[]).query(query)
 }
 
 /// Returns recent election events, as seen by the node that responds.
 pub fn raft_events(query: &RaftEventsQuery) -> Call<Vec<RaftEvent>> {
-    Call::read(paths::RAFT_EVENTS).query(query)
+    Call::to(&routes::GET_RAFT_EVENTS, &[]).query(query)
 }
 
 /// Returns the members of the quorum, as known by the node that responds.
 pub fn members() -> Call<Vec<RaftMember>> {
-    Call::read(paths::RAFT_MEMBERS)
+    Call::to(&routes::LIST_MEMBERS, &[])
 }
 
 /// Adds a node to the quorum. Can be retried, because adding an existing member has no effect.
 pub fn add_member(request: &AddMemberRequest) -> Call<MembersResponse> {
-    Call::write(Method::POST, paths::RAFT_MEMBERS).json(request)
+    Call::to(&routes::ADD_MEMBER, &[]).json(request)
 }
 
 /// Removes a node from the quorum.
 pub fn remove_member(id: NodeId) -> Call<MembersResponse> {
-    Call::write(Method::DELETE, paths::raft_member(id))
+    Call::to(&routes::REMOVE_MEMBER, &[&id])
 }
 
 /// Makes a member that has lost its database a voter again. Can be retried.
 pub fn replace_member(id: NodeId) -> Call<MembersResponse> {
-    Call::write(Method::POST, paths::raft_member_replace(id))
+    Call::to(&routes::REPLACE_MEMBER, &[&id])
 }
 
 /// Transfers leadership to another node.
 pub fn transfer_leader(request: &TransferLeaderRequest) -> Call<TransferLeaderResponse> {
-    Call::leader(Method::POST, paths::RAFT_TRANSFER_LEADER).json(request)
+    Call::without_key(&routes::TRANSFER_LEADER, &[]).json(request)
 }

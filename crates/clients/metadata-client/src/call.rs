@@ -1,20 +1,17 @@
 //! [`Call`]: a single call of the metadata REST API, without retries. [`crate::MetadataClient`]
 //! adds retries.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use ::http::{HeaderName, HeaderValue, Method, StatusCode};
 use bytes::Bytes;
 use common::{BrokerProof, NodeId};
-use http_api::{ErrorCode, ForwardedUser, Problem, headers};
+use http_api::{ErrorCode, ForwardedUser, Problem, headers, route::Route};
 use serde::{Serialize, de::DeserializeOwned};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::{
-    discovery::DiscoveryError,
-    http::{HttpClient, HttpError, HttpRequest, HttpResponse, to_json},
-};
+use crate::http::{HttpClient, HttpError, HttpRequest, HttpResponse, to_json};
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static(headers::IDEMPOTENCY_KEY);
 
@@ -59,6 +56,16 @@ pub struct LeaderHint {
     pub url: String,
 }
 
+/// No node reported a controller, or nodes reported different ones for the same term.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("no controller found: {}", .failures.join("; "))]
+pub struct DiscoveryError {
+    /// The error from each node.
+    pub failures: Vec<String>,
+    /// The response of a node that refused the login.
+    pub refused_login: Option<Box<Problem>>,
+}
+
 /// The reason why a call failed.
 #[derive(Debug, Clone, PartialEq, Error)]
 pub enum CallError {
@@ -94,6 +101,19 @@ pub enum CallError {
 }
 
 impl<T: DeserializeOwned> Call<T> {
+    /// Creates a call of a route, with `values` in its path. A write gets a new idempotency key.
+    pub fn to(route: &Route, values: &[&(dyn Display + Sync)]) -> Self {
+        match method(route) {
+            Method::GET => Self::read(route.path_with(values)),
+            method => Self::write(method, route.path_with(values)),
+        }
+    }
+
+    /// Like [`Call::to`], for a write without an idempotency key.
+    pub fn without_key(route: &Route, values: &[&(dyn Display + Sync)]) -> Self {
+        Self::leader(method(route), route.path_with(values))
+    }
+
     /// Creates a read that any node can handle.
     pub fn read(path: impl Into<String>) -> Self {
         Self::new(Method::GET, path, Target::AnyNode)
@@ -235,6 +255,10 @@ impl<T> Call<T> {
             parse: parse_json,
         }
     }
+}
+
+fn method(route: &Route) -> Method {
+    route.method.parse().expect("routes have standard methods")
 }
 
 fn parse_json<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {

@@ -15,10 +15,13 @@ use std::time::Duration;
 
 use common::{NodeId, Term};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use http_api::{ControllerInfo, ErrorCode, Problem};
-use thiserror::Error;
+use http_api::{ControllerInfo, ErrorCode};
 
-use crate::{api, call::CallError, http::HttpClient};
+use crate::{
+    api,
+    call::{CallError, DiscoveryError},
+    http::HttpClient,
+};
 
 /// How long to wait for a node's response.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,16 +37,6 @@ pub struct Controller {
     pub url: String,
     /// The Raft term in which it leads.
     pub term: Term,
-}
-
-/// No node reported a controller, or nodes reported different ones for the same term.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("no controller found: {}", .failures.join("; "))]
-pub struct DiscoveryError {
-    /// The error from each node.
-    pub failures: Vec<String>,
-    /// The response of a node that refused the login.
-    pub refused_login: Option<Box<Problem>>,
 }
 
 /// Asks the metadata nodes for the controller. Cheap to clone.

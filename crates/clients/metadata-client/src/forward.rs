@@ -21,6 +21,9 @@ use crate::{
     },
 };
 
+/// The buffer of a connection. It stays full while the user does not read the response.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+
 /// The body of a forwarded request. It can be too large to fit in memory.
 pub type ForwardBody = RequestBody;
 
@@ -65,14 +68,16 @@ impl ForwardClient {
         let inner = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
+            .http1_max_buf_size(BUFFER_BYTES_MAX)
             .build(connector);
         Self { inner }
     }
 
     /// Returns a client that shares these connections and sends a user's `authorization` header,
-    /// never the credentials of this process.
-    pub fn on_behalf_of(&self, authorization: Option<HeaderValue>) -> HttpClient {
-        HttpClient::with_pool(self.inner.clone(), HttpOptions::default(), Sender::User(authorization))
+    /// never the credentials of this process. It refuses responses above `body_bytes_max`.
+    pub fn on_behalf_of(&self, authorization: Option<HeaderValue>, body_bytes_max: usize) -> HttpClient {
+        let options = HttpOptions { body_bytes_max, ..HttpOptions::default() };
+        HttpClient::with_pool(self.inner.clone(), options, Sender::User(authorization))
     }
 
     /// Sends `request` once and returns the response as soon as its head has arrived. Does not

@@ -14,7 +14,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::{Bytes, BytesMut};
 use common::{ClusterId, Endpoint, IncarnationId, QuorumId, endpoint::plain_host};
 use futures_util::future::BoxFuture;
-use http_api::{Livez, headers, paths};
+use http_api::{Livez, headers, routes};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use hyper_util::{
@@ -401,7 +401,7 @@ impl HttpClient {
     }
 
     async fn incarnation_at(&self, address: &Endpoint) -> Option<IncarnationId> {
-        let url = format!("{}{}", address.url(), paths::LIVEZ);
+        let url = format!("{}{}", address.url(), routes::LIVEZ.path);
         // An unknown process must not receive the login.
         let request = Request::get(parse_url(&url).ok()?).body(in_memory(Bytes::new())).ok()?;
         let reading = async {

@@ -38,10 +38,11 @@ pub mod registry;
 mod retry;
 mod routes;
 pub mod survey;
+pub mod topic_origin;
 pub mod watch;
 
-pub use call::{Call, CallError, LeaderHint, Target, origin};
-pub use discovery::{Controller, ControllerDiscovery, DiscoveryError};
+pub use call::{Call, CallError, DiscoveryError, LeaderHint, Target, origin};
+pub use discovery::{Controller, ControllerDiscovery};
 pub use forward::{ForwardBody, ForwardClient, ForwardRequest};
 pub use http::{HttpClient, HttpError, HttpOptions, HttpRequest, HttpResponse, OpenResponse};
 pub use kept_session::KeptSession;

@@ -7,7 +7,7 @@ use common::NodeId;
 use explain::{ObservedGroups, ObservedNode, groups::is_behind, streams::is_not_ready};
 use futures_util::future::{BoxFuture, join_all};
 use http_api::{
-    ErrorCode, Readiness, broker_configs::StartupSettings, groups::GroupListEntry, paths, raft::RaftStatus,
+    ErrorCode, Readiness, broker_configs::StartupSettings, groups::GroupListEntry, raft::RaftStatus, routes,
 };
 
 use crate::{Call, CallError, HttpClient, HttpError, HttpRequest, HttpResponse, api, call::interpret};
@@ -118,7 +118,7 @@ pub fn newest(views: &[NodeView]) -> Option<(&RaftStatus, &str)> {
 /// # Errors
 /// Describes why no valid response has arrived within `limit`.
 pub async fn readiness(client: &dyn SurveyClient, url: &str, limit: Duration) -> Result<Readiness, String> {
-    let path = format!("{}?verbose=true", paths::READYZ);
+    let path = format!("{}?verbose=true", routes::READYZ.path);
     let response = tokio::time::timeout(limit, client.get(url, &path)).await;
     let response = response.unwrap_or_else(|_| Err(HttpError::timeout(url.to_owned(), limit)));
     // A process that is not ready responds with status 503, but still returns its checks.
@@ -131,7 +131,7 @@ pub async fn startup_settings(
     url: &str,
     limit: Duration,
 ) -> Option<StartupSettings> {
-    tokio::time::timeout(limit, client.get(url, paths::STORAGE_SETTINGS)).await.ok()?.ok()?.json().ok()
+    tokio::time::timeout(limit, client.get(url, routes::STARTUP_SETTINGS.path)).await.ok()?.ok()?.json().ok()
 }
 
 /// Sorts `groups` by descending lag. Requests the details of those furthest behind, and then of

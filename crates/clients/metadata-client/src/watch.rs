@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use common::{BackOff, IncarnationId};
 use futures_util::future::BoxFuture;
-use http_api::{Livez, paths};
+use http_api::{Livez, routes};
 use hyper::body::Incoming;
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use thiserror::Error;
@@ -218,7 +218,7 @@ impl PeerWatch {
 
     /// Opens a watch once: connects, sends the request and reads the first line.
     async fn open(&self, url: &str) -> Result<WatchStream, OpenError> {
-        let uri = parse_url(&format!("{url}{}?watch=true", paths::LIVEZ))?;
+        let uri = parse_url(&format!("{url}{}?watch=true", routes::LIVEZ.path))?;
         let response = self.inner.get(uri).await.map_err(|error| classify(&error, url))?;
         let unwatchable = |detail| OpenError::Lost(PeerLost::Unwatchable { url: url.to_owned(), detail });
         if !response.status().is_success() {

@@ -111,6 +111,8 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), InvalidRules> {
     let compile = |source: &str| {
         RegexBuilder::new(source)
             .size_limit(PATTERN_BYTES_MAX)
+            // Each thread would keep a cache of up to 2 MiB for each pattern. Names are short.
+            .dfa_size_limit(0)
             .build()
             .map_err(|error| InvalidRules::Pattern { pattern: pattern.to_owned(), error: error.to_string() })
     };

@@ -3,17 +3,24 @@
 use common::{principal::InvalidPrincipalName, topic_name::INTERNAL_TOPICS};
 use serde::Deserialize;
 use thiserror::Error;
+use utoipa::ToSchema;
 
 use crate::{
     binding::{
-        AclBinding, AclPrincipal, CLUSTER_NAME, DENIED_ON, PatternType, Permission, ResourceType, WILDCARD,
+        AclBinding, AclPrincipal, CLUSTER_NAME, DENIED_ON, InvalidAcl, PatternType, Permission, ResourceType,
+        WILDCARD,
     },
     grant_command::{quoted, resource_option},
+    limits::ACLS_PER_COMMAND_MAX,
     operation::Operation,
 };
 
+/// The maximum size of the users, hosts and names in all ACLs of a grant. Each ACL repeats the user
+/// and the host. A controller accepts no larger command.
+const GRANT_BYTES_MAX: usize = 2 << 20;
+
 /// An activity that needs one or more ACLs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Activity {
     /// Write records to topics.
@@ -63,6 +70,15 @@ pub enum InvalidGrant {
     /// An activity for topics names none.
     #[error("specify a topic, for example `dmq allow alice produce orders`")]
     NoResource,
+    /// A name or the host is not valid in an ACL.
+    #[error(transparent)]
+    Acl(#[from] InvalidAcl),
+    /// The ACLs do not fit into one request.
+    #[error(
+        "the permission needs {count} ACLs with {bytes} bytes; the maximum is {ACLS_PER_COMMAND_MAX} ACLs \
+         and {GRANT_BYTES_MAX} bytes; name fewer topics, or a prefix such as `orders-*`"
+    )]
+    TooLarge { count: usize, bytes: usize },
 }
 
 /// Parses `alice`, `*` or `Role:writers`.
@@ -144,10 +160,11 @@ impl Grant {
         (has_option && grant.acls().is_ok_and(|acls| acls.first() == Some(acl))).then_some(grant)
     }
 
-    /// Returns the ACLs that the grant stands for.
+    /// Returns the ACLs that the grant stands for. They are valid, and their total size is bounded.
     ///
     /// # Errors
-    /// Returns an error if the user is invalid, or the resources do not fit the activity.
+    /// Returns an error if a name is invalid, or the resources are too many or do not fit the
+    /// activity.
     pub fn acls(&self) -> Result<Vec<AclBinding>, InvalidGrant> {
         let principal = parse_principal(&self.user)?;
         let operations = match &self.scope {
@@ -156,9 +173,15 @@ impl Grant {
                 vec![(*resource_type, name.as_str(), *operation)]
             }
         };
+        let count = operations.len();
+        let sizes = operations.iter().map(|(_, name, _)| self.user.len() + self.host.len() + name.len());
+        let bytes = sizes.fold(0, usize::saturating_add);
+        if count > ACLS_PER_COMMAND_MAX || bytes > GRANT_BYTES_MAX {
+            return Err(InvalidGrant::TooLarge { count, bytes });
+        }
         let acl = |(resource_type, name, operation): (ResourceType, &str, Operation)| {
             let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
-            AclBinding {
+            let acl = AclBinding {
                 resource_type,
                 resource_name: prefix.unwrap_or(name).to_owned(),
                 pattern_type: if prefix.is_some() { PatternType::Prefixed } else { PatternType::Literal },
@@ -166,9 +189,11 @@ impl Grant {
                 host: self.host.clone(),
                 operation,
                 permission: self.permission,
-            }
+            };
+            acl.validate()?;
+            Ok(acl)
         };
-        Ok(operations.into_iter().map(acl).collect())
+        operations.into_iter().map(acl).collect()
     }
 
     /// Returns the `dmq` command that adds or removes the ACLs.
@@ -258,5 +283,17 @@ mod tests {
             AclBinding { resource_name: "a*".to_owned(), pattern_type: PatternType::Literal, ..acl.clone() };
         assert_eq!(Grant::of(&literal), None);
         assert_eq!(Grant::of(&AclBinding { resource_type: ResourceType::User, ..acl }), None);
+    }
+
+    #[test]
+    fn the_product_of_topics_and_host_is_bounded() {
+        let acls = |topics: usize, host_bytes: usize| {
+            Grant { host: "h".repeat(host_bytes), ..grant(Activity::Manage, &vec!["a"; topics], None) }.acls()
+        };
+        assert_eq!(acls(2_500, 1).unwrap().len(), ACLS_PER_COMMAND_MAX);
+        for (topics, host_bytes) in [(2_501, 1), (2_500, 253), (16_000, 32_000)] {
+            assert!(matches!(acls(topics, host_bytes), Err(InvalidGrant::TooLarge { .. })), "{topics}");
+        }
+        assert!(matches!(acls(1, 254), Err(InvalidGrant::Acl(_))));
     }
 }

@@ -7,9 +7,9 @@
 
 use std::{sync::Arc, time::Instant};
 
-use common::{TopicId, TopicName};
+use common::{Now, Token, TopicId, TopicName};
 use coordinator::{
-    Coordinator, CoordinatorConfig, GroupState, Now, Reply, Token, TopicInfo, Topics,
+    Coordinator, CoordinatorConfig, GroupState, Reply, TopicInfo, Topics,
     api::{ConsumerGroupDescribe, ConsumerGroupHeartbeat, TopicPartitions},
 };
 use uuid::Uuid;

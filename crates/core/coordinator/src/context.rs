@@ -1,9 +1,9 @@
 //! The context in which a group handles a request.
 
-use common::pool::Owner;
+use common::{Now, Token, pool::Owner};
 
 use crate::{
-    CoordinatorConfig, Decision, GroupError, GroupId, InstanceId, MemberId, Now, Reply, Token, Topics,
+    CoordinatorConfig, Decision, GroupError, GroupId, InstanceId, MemberId, Reply, Topics,
     memory::GroupMemory,
     timers::{Timer, Timers},
 };

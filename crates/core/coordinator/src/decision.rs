@@ -1,6 +1,8 @@
 //! The result of a request or a tick.
 
-use crate::{ProducerId, Record, Reply, Token};
+use common::Token;
+
+use crate::{Record, Reply, Transaction};
 
 /// Records to append and replies to send. Send the replies when all records that were appended so
 /// far are committed.
@@ -13,13 +15,6 @@ pub struct Decision {
     pub transaction: Option<Transaction>,
     /// Replies to this request and to earlier requests that were waiting.
     pub replies: Vec<(Token, Reply)>,
-}
-
-/// The transaction that a batch of offsets belongs to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Transaction {
-    pub producer_id: ProducerId,
-    pub producer_epoch: i16,
 }
 
 impl Decision {

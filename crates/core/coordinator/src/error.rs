@@ -142,3 +142,12 @@ pub enum GroupError {
     #[error("Group {group_id} is not a streams group.")]
     NotAStreamsGroup { group_id: GroupId },
 }
+
+impl GroupId {
+    /// Checks that the id is valid for a group with members. Consumers without a `group.id` use the
+    /// empty id. They can store offsets under it, as in Kafka, but cannot form a group.
+    pub(crate) fn check(&self) -> Result<(), GroupError> {
+        let is_valid = (1..=GROUP_ID_BYTES_MAX).contains(&self.as_str().len());
+        if is_valid { Ok(()) } else { Err(GroupError::InvalidGroupId) }
+    }
+}

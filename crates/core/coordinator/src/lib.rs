@@ -1,12 +1,13 @@
-//! The group, transaction and job coordinators, and the state of the [schema registry](schemas).
+//! The group and transaction coordinators.
 //!
 //! This crate is pure: it uses no log, network, clock or randomness. A [`Coordinator`] manages the
 //! groups of one partition of `__consumer_offsets`. [`Transactions`](transactions::Transactions)
-//! does the same for the producers of one partition of `__transaction_state`, and
-//! [`Jobs`](jobs::Jobs) for the queues of one partition of `__jobs`. A coordinator takes a
-//! [`Request`] and the current time ([`Now`]), and returns a [`Decision`]: records to append and
-//! replies to send. A reply carries the [`Token`] of its request, because replies to JoinGroup and
-//! SyncGroup can be part of a later decision or of a [`tick`](Coordinator::tick).
+//! does the same for the producers of one partition of `__transaction_state`.
+//!
+//! A coordinator takes a [`Request`] and the [current time](common::Now), and returns a
+//! [`Decision`]: records to append and replies to send. A reply carries the
+//! [token](common::Token) of its request, because replies to JoinGroup and SyncGroup can be part of
+//! a later decision or of a [`tick`](Coordinator::tick).
 //!
 //! The owner of a coordinator must do the following:
 //!
@@ -28,15 +29,12 @@
 //! `OVERVIEW.md` describes the rules of groups and the failure model.
 
 pub mod api;
-pub mod jobs;
 pub mod records;
-pub mod schemas;
 pub mod share_records;
 pub mod streams_records;
 pub mod transactions;
 
 mod assignment;
-mod calls;
 mod config;
 mod context;
 mod coordinator;
@@ -47,7 +45,6 @@ mod group;
 mod group_state;
 mod ids;
 mod memory;
-mod now;
 mod offsets;
 mod re2_syntax;
 mod regular_expression;
@@ -61,15 +58,14 @@ mod topics;
 pub use api::{Call, Reply, Request};
 pub use config::{CoordinatorConfig, GroupConfig, MigrationPolicy, UnknownMigrationPolicy};
 pub use coordinator::Coordinator;
-pub use decision::{Decision, Transaction};
+pub use decision::Decision;
 pub use error::GroupError;
 /// For the comparison with Kafka's assignor in the system tests.
 #[doc(hidden)]
 pub use group::streams::assignor as streams_assignor;
 pub use group_state::{GroupState, GroupType};
-pub use ids::{GroupId, InstanceId, JobId, MemberId, ProducerId, Token, TransactionalId};
+pub use ids::{GroupId, InstanceId, MemberId, ProducerId, Transaction, TransactionalId};
 pub use memory::refuses_groups;
-pub use now::Now;
 pub use records::Record;
 pub use regular_expression::{InvalidRegularExpression, compile as compile_regular_expression};
 pub use routing::partition_of;

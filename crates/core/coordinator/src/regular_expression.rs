@@ -21,6 +21,8 @@ const ELEMENTS_MAX: usize = 4_096;
 const ELEMENT_BYTES: usize = 128;
 /// The maximum size of a compiled regular expression, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// The maximum size of the cache that a search builds, in bytes. The default is 2 MiB.
+const CACHE_BYTES_MAX: usize = 256 << 10;
 /// The maximum nesting depth of a regular expression.
 const NESTING_MAX: u32 = 50;
 
@@ -39,7 +41,10 @@ pub struct InvalidRegularExpression {
 pub fn compile(expression: &str) -> Result<Regex, InvalidRegularExpression> {
     let compiled = rewrite(expression).and_then(|(rewritten, _)| {
         let pattern = format!(r"\A(?:{rewritten})\z");
-        let compiled = RegexBuilder::new(&pattern).size_limit(COMPILED_BYTES_MAX).build();
+        let compiled = RegexBuilder::new(&pattern)
+            .size_limit(COMPILED_BYTES_MAX)
+            .dfa_size_limit(CACHE_BYTES_MAX)
+            .build();
         // The lines before the last one show the rewritten expression.
         compiled.map_err(|error| error.to_string().rsplit("error: ").next().unwrap_or_default().to_owned())
     });

@@ -121,7 +121,7 @@ pub enum Command {
     /// controllers do not know which groups exist.
     AlterGroupConfigs {
         group_id: String,
-        /// The settings to change. `None` removes a setting. With the topic for dead letters, the
+        /// The settings to change. `None` removes a setting. With a target topic, the
         /// controller sets or removes the entry that names its owner.
         configs: BTreeMap<String, Option<String>>,
     },
@@ -141,6 +141,10 @@ pub enum Command {
         topic_id: TopicId,
         /// The name of the restored topic.
         topic_name: TopicName,
+        /// Whether a new name inherits the DENY ACLs of the former one even if the cluster has no
+        /// ACLs yet. It is false only in older logs, which must replay with the same result.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        always_inherits: bool,
     },
     /// Deletes the records of deleted topics, which then cannot be restored.
     PurgeTopics {
@@ -331,7 +335,7 @@ impl Command {
             Self::DeleteTopic { time_ms, .. } => *time_ms = None,
             // A retry can come from another address.
             Self::AlterGroupConfigs { configs, .. } => {
-                configs.remove(settings::group_config::DEAD_LETTER_OWNER);
+                configs.retain(|name, _| !settings::group_config::is_owner_entry(name));
             }
             Self::AllocateProducerIds { first_of_cluster, .. } => *first_of_cluster = None,
             Self::RestoreTopic { .. }

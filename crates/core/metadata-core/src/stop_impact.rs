@@ -54,7 +54,7 @@ impl StopImpact {
     ) {
         let settled = || partition.replicas.iter().copied().take(partition.settled_replicas());
         let is_in_sync = partition.isr.contains(&broker);
-        if partition.leader.is_none() || !(is_in_sync || settled().any(|id| id == broker)) {
+        if partition.is_offline() || !(is_in_sync || settled().any(|id| id == broker)) {
             return;
         }
         // A replica outside the ISR waits only for brokers that have stopped. Otherwise two

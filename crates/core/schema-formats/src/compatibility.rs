@@ -3,11 +3,11 @@
 use std::borrow::Borrow;
 
 use common::schemas::{
-    CompatibilityLevel, CompatibilityPolicy, CompatibilityReport, Direction, FindingSeverity, SchemaFinding,
+    CompatibilityLevel, CompatibilityPolicy, CompatibilityReport, FindingSeverity, SchemaFinding,
     VersionFindings,
 };
 
-use crate::{Schema, Steps, steps::OutOfSteps};
+use crate::{Schema, Steps, arguments::Comparison, steps::OutOfSteps};
 
 /// The most findings of one comparison. More would not help a reader.
 const FINDINGS_MAX: usize = 50;
@@ -25,13 +25,6 @@ const PARSING_MICROS_MAX: usize = 600_000;
 pub struct EarlierVersion<'a> {
     pub version: i32,
     pub schema: &'a Schema,
-}
-
-/// The rules of one comparison.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Comparison {
-    pub(crate) direction: Direction,
-    pub(crate) policy: CompatibilityPolicy,
 }
 
 /// Compares `new` with `earlier`, which begins with the latest version.

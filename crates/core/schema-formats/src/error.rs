@@ -32,3 +32,12 @@ impl fmt::Display for InvalidPayload {
         }
     }
 }
+
+impl InvalidSchema {
+    pub(crate) fn exceeds_memory(bytes_max: usize) -> Self {
+        Self(format!(
+            "the schema and its references need more than {bytes_max} bytes of memory; use a smaller \
+             schema, or raise the memory limit of the brokers"
+        ))
+    }
+}

@@ -10,9 +10,9 @@ use common::{
 };
 
 use crate::{
-    Framed, InvalidPayload, InvalidSchema, Steps,
+    Framed, InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm,
+    arguments::Comparison,
     avro::{self, AvroSchema},
-    compatibility::Comparison,
     framing,
     json_schema::{self, JsonSchema},
     protobuf::{self, ProtobufSchema},
@@ -22,25 +22,8 @@ use crate::{
 /// The memory that the parsers of Avro and JSON Schema fill in one microsecond.
 const BYTES_PER_MICROSECOND: usize = 200;
 
-/// A schema that another one uses, under the name in its reference.
-#[derive(Debug, Clone, Copy)]
-pub struct ReferencedSchema<'a> {
-    pub name: &'a str,
-    pub text: &'a str,
-}
-
-/// The forms in which a schema can be printed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TextForm {
-    /// The text that the registry stores and returns.
-    Stored,
-    /// For Avro, the text with all references inlined. Otherwise as `Stored`.
-    Resolved,
-    /// For Protobuf, a `FileDescriptorProto` in base64. Otherwise as `Stored`.
-    Serialized,
-    /// Indented lines for people, suitable for a difference by lines.
-    Indented,
-}
+/// The peak memory of those parsers, as a multiple of that of the JSON values in their input.
+const PARSING_FACTOR: usize = 3;
 
 /// A valid schema with all schemas that it references.
 #[derive(Debug)]
@@ -100,12 +83,35 @@ impl Schema {
         text: &str,
         references: &[ReferencedSchema<'_>],
     ) -> Result<Self, InvalidSchema> {
+        Self::parse_within(format, text, references, usize::MAX)
+    }
+
+    /// Like [`parse`](Self::parse), but refuses a schema that needs more than about `bytes_max` of
+    /// memory. A parser can need several hundred times the size of its text.
+    pub fn parse_within(
+        format: SchemaFormat,
+        text: &str,
+        references: &[ReferencedSchema<'_>],
+        bytes_max: usize,
+    ) -> Result<Self, InvalidSchema> {
         check_sizes(text, references)?;
-        Ok(Self(match format {
+        if format != SchemaFormat::Protobuf {
+            let texts = references.iter().map(|it| it.text).chain([text]);
+            if texts.map(json_schema::parsed_bytes).sum::<usize>() > bytes_max / PARSING_FACTOR {
+                return Err(InvalidSchema::exceeds_memory(bytes_max));
+            }
+        }
+        let schema = Self(match format {
             SchemaFormat::Avro => Parsed::Avro(Box::new(AvroSchema::parse(text, references)?)),
-            SchemaFormat::Protobuf => Parsed::Protobuf(Box::new(ProtobufSchema::parse(text, references)?)),
+            SchemaFormat::Protobuf => {
+                Parsed::Protobuf(Box::new(ProtobufSchema::parse(text, references, bytes_max)?))
+            }
             SchemaFormat::Json => Parsed::Json(Box::new(JsonSchema::parse(text, references)?)),
-        }))
+        });
+        if schema.memory_bytes() > bytes_max {
+            return Err(InvalidSchema::exceeds_memory(bytes_max));
+        }
+        Ok(schema)
     }
 
     /// Returns the language of the schema.

@@ -5,7 +5,7 @@
 //! | a topic setting, such as `retention.ms` | `topic_config/declarations.rs` |
 //! | a broker setting, such as `num.partitions` | `broker_config/declarations.rs` |
 //! | a group setting, such as `consumer.session.timeout.ms` | `group_config/declarations.rs` |
-//! | a field of `services.json`, such as `clusterId` | `services_json/fields.rs` |
+//! | a field of `services.json`, such as `clusterId` | its section in `services_json/` |
 //! | the code that reads `services.json` | `services_json/read.rs` |
 //!
 //! Code reads a setting through its typed [`SettingKey`], for example

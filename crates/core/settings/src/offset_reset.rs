@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use crate::{SettingValue, ValueKind};
-
 /// The prefix that introduces a duration.
 const BY_DURATION: &str = "by_duration:";
 
@@ -27,14 +25,6 @@ impl OffsetReset {
             "earliest" => Some(Self::Earliest),
             text => parse_iso_duration(text.strip_prefix(BY_DURATION)?).map(Self::ByDuration),
         }
-    }
-}
-
-impl SettingValue for OffsetReset {
-    const RANGE: Option<(i64, i64)> = None;
-
-    fn read(text: &str, _kind: &ValueKind) -> Option<Self> {
-        Self::parse(text)
     }
 }
 

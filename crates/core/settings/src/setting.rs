@@ -6,6 +6,20 @@ use common::TopicName;
 
 use crate::OffsetReset;
 
+/// When a broker setting can be changed. The same as "update mode" in Kafka's documentation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UpdateMode {
+    /// Only when a broker starts.
+    ReadOnly,
+    /// At any time, for one broker or for all.
+    PerBroker,
+    /// At any time, but only for all brokers, because the controllers use the value too.
+    ClusterWide,
+    /// At any time, but only for one broker. It cannot be set at the start, because the controllers
+    /// use the value.
+    SingleBroker,
+}
+
 /// Values by setting name, as text.
 pub type Configs = BTreeMap<String, String>;
 

@@ -6,7 +6,7 @@
 
 use std::{marker::PhantomData, time::Duration};
 
-use crate::{Setting, ValueKind};
+use crate::{OffsetReset, Setting, ValueKind};
 
 /// The longest duration that a setting can represent: 100 years. Longer ones could overflow when
 /// they are added to a point in time.
@@ -160,6 +160,14 @@ impl SettingValue for RateLimit {
     fn read(text: &str, kind: &ValueKind) -> Option<Self> {
         let rate = parse_number(text, kind)?;
         Some(Self((rate != i64::MAX).then(|| u64::try_from(rate)).transpose().ok()?))
+    }
+}
+
+impl SettingValue for OffsetReset {
+    const RANGE: Option<(i64, i64)> = None;
+
+    fn read(text: &str, _kind: &ValueKind) -> Option<Self> {
+        Self::parse(text)
     }
 }
 

@@ -10,10 +10,12 @@
 //!
 //! `OVERVIEW.md` lists the rules.
 
+mod dead_letter_topic;
 mod partition;
 mod state_batch;
 mod states;
 
+pub use dead_letter_topic::{DEAD_LETTER_GROUP_HEADER, dead_letter_topic};
 pub use partition::{
     AcknowledgeError, AcknowledgeKind, AcknowledgedRange, AcquiredRange, Acquisition, DeadRecord,
     LeaseAcknowledgement, LeaseReply, OffsetRange, Owner, ReadBatch, ReplyRefusal, ShareConfig,

@@ -5,25 +5,30 @@ use std::sync::{
     atomic::{AtomicI64, Ordering},
 };
 
-use common::pool::{Owner, Pool};
-use coordinator::Now;
+use common::{
+    Now,
+    pool::{Owner, Pool},
+};
 use metadata_cache::broker_config::LiveConfig;
-use runtime::budget::fit_to_memory_limit;
+use runtime::memory::MemoryShare;
 use settings::broker_config::GROUP_COORDINATOR_MEMORY_MAX_BYTES;
 
 /// The minimum time between two warnings about exhausted memory, in ms.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
-/// Returns the size of the pool for groups, and of that for jobs, in bytes.
-pub(crate) fn bytes_max(config: &LiveConfig) -> usize {
-    let bytes = config.get(GROUP_COORDINATOR_MEMORY_MAX_BYTES);
-    if config.is_set(GROUP_COORDINATOR_MEMORY_MAX_BYTES) { bytes } else { fit_to_memory_limit(bytes) }
+/// Returns the size of the pool for groups or for jobs, in bytes.
+pub fn bytes_max(config: &LiveConfig, share: MemoryShare) -> usize {
+    configured_bytes(config).unwrap_or_else(|| share.bytes())
 }
 
-/// Returns the limit for transactional ids, and that for share states, in bytes. Each has a pool of
-/// its own, so that neither can block groups.
-pub(crate) fn secondary_bytes_max(config: &LiveConfig) -> usize {
-    bytes_max(config) / 2
+/// Returns the size of the pool for transactional ids or for share states, in bytes. Each has its
+/// own, so that neither can block groups.
+pub fn secondary_bytes_max(config: &LiveConfig, share: MemoryShare) -> usize {
+    configured_bytes(config).map_or_else(|| share.bytes(), |bytes| bytes / 2)
+}
+
+fn configured_bytes(config: &LiveConfig) -> Option<usize> {
+    config.is_set(GROUP_COORDINATOR_MEMORY_MAX_BYTES).then(|| config.get(GROUP_COORDINATOR_MEMORY_MAX_BYTES))
 }
 
 /// The pool for all groups that a broker coordinates. Clones share it.

@@ -8,13 +8,13 @@
 
 use std::{fmt::Debug, sync::Arc};
 
-use common::{LeaderEpoch, PartitionId};
-use coordinator::{Now, ProducerId, Token, Transaction};
+use common::{LeaderEpoch, Now, PartitionId, Token};
+use coordinator::{ProducerId, Transaction};
 use kafka_wire::EncodeError;
 use thiserror::Error;
 
 /// A state machine whose state is the committed records of one partition of an internal topic.
-pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
+pub trait StateMachine: Debug + Sized + Send + 'static {
     /// Whether the wall time follows a clock that has jumped back. Timers need this, or they would
     /// fire early. State that expires must not, or it would seem old after the clock's correction.
     const FOLLOWS_CLOCK_BACK: bool = false;
@@ -96,31 +96,31 @@ pub(crate) trait StateMachine: Debug + Sized + Send + 'static {
 }
 
 /// The result of a call that can change the state. An error means that a record cannot be encoded.
-pub(crate) type Decided<M> = Result<Transition<M>, EncodeError>;
+pub type Decided<M> = Result<Transition<M>, EncodeError>;
 
 /// Records to append, and their consequences once they are committed.
 #[derive(Debug)]
-pub(crate) struct Transition<M: StateMachine> {
+pub struct Transition<M: StateMachine> {
     /// The records, in order. They share one batch unless they are too large.
-    pub(crate) records: Vec<EncodedRecord>,
+    pub records: Vec<EncodedRecord>,
     /// Replies to this request and to earlier ones. Without new records, they wait for earlier
     /// batches.
-    pub(crate) replies: Vec<(Token, M::Reply)>,
+    pub replies: Vec<(Token, M::Reply)>,
     /// Work for other tasks. It waits for the same batches as the replies.
-    pub(crate) actions: Vec<M::Action>,
+    pub actions: Vec<M::Action>,
 }
 
 /// Receives actions whose records are committed, with the partition and the leader epoch. Does not
 /// block. After a failure, the state machine re-emits all unfinished actions.
-pub(crate) type ActionSink<M> =
+pub type ActionSink<M> =
     Arc<dyn Fn(PartitionId, LeaderEpoch, Vec<<M as StateMachine>::Action>) + Send + Sync>;
 
 /// The key and value of a record. A value of `None` is a tombstone.
-pub(crate) type EncodedRecord = (Vec<u8>, Option<Vec<u8>>);
+pub type EncodedRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// The reason why a record cannot be replayed.
 #[derive(Debug, Error)]
-pub(crate) enum ReplayError {
+pub enum ReplayError {
     /// A newer broker wrote the record. It is skipped.
     #[error("{0}")]
     FromNewerBroker(String),

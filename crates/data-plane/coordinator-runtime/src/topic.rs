@@ -11,10 +11,7 @@ use std::{
 use common::{
     BrokerId, CollectTree, PartitionId, Topic,
     limits::PARTITIONS_PER_TOPIC_MAX,
-    topic_name::{
-        CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
-        TRANSACTION_STATE_TOPIC,
-    },
+    topic_name::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC},
 };
 use http_api::TopicInfo;
 use metadata_cache::{
@@ -22,25 +19,17 @@ use metadata_cache::{
     controller_handle::ControllerHandle,
     image::SharedImage,
 };
-use metadata_client::{CallError, MetadataClient, api};
+use metadata_client::{MetadataClient, api};
 use settings::broker_config;
-use thiserror::Error;
 use tokio::{sync::Mutex, time::timeout};
 
-use crate::topic_creator::{TopicCreator, created_or_exists};
+use crate::topic_creator::{CoordinatorTopicError, TopicCreator, created_or_exists};
 
 /// How long a client request waits for the topic to be created.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
 
 /// How long a client request waits for current metadata.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(3);
-
-/// The number of partitions of `__jobs`. All jobs of a queue are in one partition.
-const JOBS_PARTITIONS: i32 = 12;
-
-const JOBS_SEGMENT_BYTES: i32 = 100 << 20;
-
-const SCHEMAS_SEGMENT_BYTES: i32 = 32 << 20;
 
 /// The name of an internal topic, and the options for creating it. They do not change while a
 /// broker runs.
@@ -53,6 +42,8 @@ pub struct TopicOptions {
     /// `min.insync.replicas`. It is capped at the replication factor. The default for topics
     /// applies if it is `None`, or if the cap would lower it to 1.
     pub min_insync_replicas: Option<i16>,
+    /// `unclean.leader.election.enable`. The default for topics applies if it is `None`.
+    pub unclean_leader_election: Option<bool>,
     /// The number of brokers in `services.json`.
     pub configured_brokers: usize,
     pub segment_bytes: i32,
@@ -64,9 +55,12 @@ impl TopicOptions {
     pub fn of_groups(config: &BrokerConfig, configured_brokers: usize) -> Self {
         Self {
             name: CONSUMER_OFFSETS_TOPIC,
-            partitions: limit_partitions(config.get(broker_config::OFFSETS_TOPIC_NUM_PARTITIONS)),
-            replication_factor: as_i16(config.get(broker_config::OFFSETS_TOPIC_REPLICATION_FACTOR)),
+            partitions: Self::limit_partitions(config.get(broker_config::OFFSETS_TOPIC_NUM_PARTITIONS)),
+            replication_factor: Self::limit_replicas(
+                config.get(broker_config::OFFSETS_TOPIC_REPLICATION_FACTOR),
+            ),
             min_insync_replicas: None,
+            unclean_leader_election: None,
             configured_brokers,
             segment_bytes: config.get(broker_config::OFFSETS_TOPIC_SEGMENT_BYTES),
         }
@@ -76,59 +70,32 @@ impl TopicOptions {
     pub fn of_transactions(config: &BrokerConfig, configured_brokers: usize) -> Self {
         Self {
             name: TRANSACTION_STATE_TOPIC,
-            partitions: limit_partitions(config.get(broker_config::TRANSACTION_STATE_LOG_NUM_PARTITIONS)),
-            replication_factor: as_i16(config.get(broker_config::TRANSACTION_STATE_LOG_REPLICATION_FACTOR)),
-            min_insync_replicas: Some(as_i16(config.get(broker_config::TRANSACTION_STATE_LOG_MIN_ISR))),
+            partitions: Self::limit_partitions(
+                config.get(broker_config::TRANSACTION_STATE_LOG_NUM_PARTITIONS),
+            ),
+            replication_factor: Self::limit_replicas(
+                config.get(broker_config::TRANSACTION_STATE_LOG_REPLICATION_FACTOR),
+            ),
+            min_insync_replicas: Some(Self::limit_replicas(
+                config.get(broker_config::TRANSACTION_STATE_LOG_MIN_ISR),
+            )),
+            // A transaction whose decision is lost could commit in only some of its partitions.
+            unclean_leader_election: Some(false),
             configured_brokers,
             segment_bytes: config.get(broker_config::TRANSACTION_STATE_LOG_SEGMENT_BYTES),
         }
     }
 
-    /// Returns the options of `__share_group_state`.
-    pub fn of_share_states(config: &BrokerConfig, configured_brokers: usize) -> Self {
-        let partitions = config.get(broker_config::SHARE_COORDINATOR_STATE_TOPIC_NUM_PARTITIONS);
-        let replicas = config.get(broker_config::SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR);
-        let min_isr = config.get(broker_config::SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR);
-        Self {
-            name: SHARE_GROUP_STATE_TOPIC,
-            partitions: limit_partitions(partitions),
-            replication_factor: as_i16(replicas),
-            min_insync_replicas: Some(as_i16(min_isr)),
-            configured_brokers,
-            segment_bytes: config.get(broker_config::SHARE_COORDINATOR_STATE_TOPIC_SEGMENT_BYTES),
-        }
+    /// Caps a configured number of partitions at the maximum for a topic.
+    pub fn limit_partitions(partitions: i32) -> i32 {
+        partitions.min(i32::try_from(PARTITIONS_PER_TOPIC_MAX).unwrap_or(i32::MAX))
     }
 
-    /// Returns the options of `__jobs`. It has as many replicas as `__transaction_state`.
-    pub fn of_jobs(config: &BrokerConfig, configured_brokers: usize) -> Self {
-        Self {
-            name: JOBS_TOPIC,
-            partitions: JOBS_PARTITIONS,
-            segment_bytes: JOBS_SEGMENT_BYTES,
-            ..Self::of_transactions(config, configured_brokers)
-        }
+    /// Converts a replica count. Values that overflow `i16` are clamped, which in effect means all
+    /// brokers.
+    pub fn limit_replicas(replicas: i32) -> i16 {
+        i16::try_from(replicas).unwrap_or(i16::MAX)
     }
-
-    /// Returns the options of `__schema_registry`. It has as many replicas as
-    /// `__transaction_state`.
-    pub fn of_schemas(config: &BrokerConfig, configured_brokers: usize) -> Self {
-        Self {
-            name: SCHEMA_REGISTRY_TOPIC,
-            partitions: 1,
-            segment_bytes: SCHEMAS_SEGMENT_BYTES,
-            ..Self::of_transactions(config, configured_brokers)
-        }
-    }
-}
-
-fn limit_partitions(partitions: i32) -> i32 {
-    partitions.min(i32::try_from(PARTITIONS_PER_TOPIC_MAX).unwrap_or(i32::MAX))
-}
-
-/// Converts a replica count. Values that overflow `i16` are clamped, which in effect means all
-/// brokers.
-fn as_i16(replicas: i32) -> i16 {
-    i16::try_from(replicas).unwrap_or(i16::MAX)
 }
 
 /// Returns the maximum size of a record in an internal topic.
@@ -136,18 +103,6 @@ pub(crate) fn record_bytes_max(config: &LiveConfig, image: &SharedImage, topic: 
     let topic = image.read(|state| state.topic(topic).cloned());
     let current = |topic: &Arc<Topic>| config.of_topic(topic).max_message_bytes;
     topic.as_ref().map_or(usize::MAX, |topic| usize::try_from(current(topic)).unwrap_or(usize::MAX))
-}
-
-/// The reason why the topic is not available.
-#[derive(Debug, Error)]
-pub enum CoordinatorTopicError {
-    #[error("this broker is not registered with a controller yet")]
-    NotRegistered,
-    /// The controller rejected the request, usually because too few brokers are registered.
-    #[error("cannot create the internal topic: {0}")]
-    Refused(#[from] CallError),
-    #[error("the coordinator's internal topic is being created; retry")]
-    NotReady,
 }
 
 /// A handle to an internal topic. Cheap to clone.
@@ -303,16 +258,12 @@ impl CoordinatorTopic {
             .min_insync_replicas
             .filter(|min| replication_factor > 1 || *min == 1)
             .map(|min| min.min(replication_factor));
-        // These topics need clean leader elections. If a transaction's decision were lost, it could
-        // commit in some partitions and abort in others. Likewise, a finished job could reappear,
-        // and the id of a schema could be assigned again.
-        let is_clean = matches!(options.name, TRANSACTION_STATE_TOPIC | JOBS_TOPIC | SCHEMA_REGISTRY_TOPIC);
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),
             ("min.insync.replicas", min_insync_replicas.map(|min| min.to_string())),
             ("segment.bytes", Some(options.segment_bytes.to_string())),
-            ("unclean.leader.election.enable", is_clean.then(|| false.to_string())),
+            ("unclean.leader.election.enable", options.unclean_leader_election.map(|it| it.to_string())),
         ];
         configs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect_tree()
     }

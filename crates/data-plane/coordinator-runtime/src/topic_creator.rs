@@ -6,8 +6,7 @@ use common::{BrokerId, TopicName};
 use http_api::{ErrorCode, TopicInfo, internal_topics::CreateInternalTopicRequest};
 use metadata_cache::controller_handle::ControllerHandle;
 use metadata_client::{CallError, MetadataClient, api};
-
-use crate::topic::CoordinatorTopicError;
+use thiserror::Error;
 
 /// Creates internal topics on behalf of this broker.
 #[derive(Debug, Clone)]
@@ -62,4 +61,16 @@ pub(crate) fn created_or_exists(
         }
         created => created.map(drop),
     }
+}
+
+/// The reason why the topic is not available.
+#[derive(Debug, Error)]
+pub enum CoordinatorTopicError {
+    #[error("this broker is not registered with a controller yet")]
+    NotRegistered,
+    /// The controller rejected the request, usually because too few brokers are registered.
+    #[error("cannot create the internal topic: {0}")]
+    Refused(#[from] CallError),
+    #[error("the coordinator's internal topic is being created; retry")]
+    NotReady,
 }

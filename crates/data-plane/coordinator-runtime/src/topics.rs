@@ -8,7 +8,7 @@ use metadata_core::State;
 
 /// Returns the topics of the cluster, and the deleted ones that can be restored. `changes` must
 /// contain all differences between `before` and `state`.
-pub(crate) fn update_topics(before: &Topics, state: &State, changes: &Changes) -> Arc<Topics> {
+pub fn update_topics(before: &Topics, state: &State, changes: &Changes) -> Arc<Topics> {
     let info = |topic: &Arc<common::Topic>| {
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         (topic.topic_name.clone(), TopicInfo { id: topic.topic_id, partitions })

@@ -10,7 +10,7 @@ use std::{
 use auth::{ClientSession, ConnectionIdentity};
 use bytes::Bytes;
 use common::ListenerName;
-use record_service::clients::ConnectionInfo;
+use record_service::clients::{BrokerEvidence, ConnectionInfo};
 use replica_manager::replication::FollowerHandshake;
 use runtime::{
     StopSignal, budget::Class, connections::record_request, cpu, security::CREDENTIAL_CHECK_INTERVAL,
@@ -23,8 +23,9 @@ use transport::{AcceptError, Socket, Stream, accept_on};
 
 use super::{
     Server,
-    api::{self, Client},
-    followers, http_clients,
+    api::shared::Client,
+    dispatch::{self, Handlers},
+    follower_stream, http_clients,
     memory::Accounts,
     quotas::ConnectionPause,
     reader::{ConnectionEnd, RequestReader},
@@ -49,6 +50,7 @@ pub(super) async fn serve(
     listener: ListenerName,
     peer: SocketAddr,
     server: Arc<Server>,
+    handlers: Handlers,
     stop: StopSignal,
 ) {
     let mut stream = match stop.or(accept_on(socket, Some(&listener), server.limits.idle_timeout)).await {
@@ -79,11 +81,13 @@ pub(super) async fn serve(
     }
     let _listed = server.activity.open_connections.add(&client.connection);
     let (sessions, current) = watch::channel(Arc::clone(&client.session));
-    let Some(follower) = serve_requests(&mut stream, &server, client, sessions, &stop).await else { return };
+    let Some(follower) = serve_requests(&mut stream, &server, handlers, client, sessions, &stop).await else {
+        return;
+    };
     let reason = tokio::select! {
         biased;
         // Boxed, so that the connections of clients do not reserve memory for this future.
-        reason = Box::pin(followers::serve(&mut stream, &server, follower)) => reason,
+        reason = Box::pin(follower_stream::serve(&mut stream, &server, follower)) => reason,
         reason = credential_end(&server, current) => reason.to_owned(),
         () = stop.requested() => return,
     };
@@ -94,6 +98,7 @@ pub(super) async fn serve(
 async fn serve_requests(
     stream: &mut Stream,
     server: &Arc<Server>,
+    handlers: Handlers,
     client: Client,
     sessions: watch::Sender<Arc<ClientSession>>,
     stop: &StopSignal,
@@ -107,7 +112,7 @@ async fn serve_requests(
     let mut writing = pin!(writer.run(responses));
     let requests = RequestReader::new(read, server, Arc::clone(&client.memory));
     // Boxed, because the wrapping futures would otherwise each reserve space for this one.
-    let reading = Box::pin(read_requests(requests, server, client, queue, sessions));
+    let reading = Box::pin(read_requests(requests, server, handlers, client, queue, sessions));
     let ended = tokio::select! {
         ended = stop.or(reading) => ended,
         reason = credential_end(server, current) => Some(ConnectionEnd::Aborted(reason.to_owned())),
@@ -164,7 +169,7 @@ fn identify(
     Ok(Client {
         permissions: server.authorizer().permissions(&session),
         writer: OnceLock::new(),
-        connection: Arc::new(ConnectionInfo::new(&session)),
+        connection: Arc::new(ConnectionInfo::new(&session, BrokerEvidence::of(&server.settings.security))),
         session,
         name: stream.peer_name().cloned().map(Arc::new),
         share: Arc::new(server.shares.connect()),
@@ -266,6 +271,7 @@ impl LoginGuard {
 async fn read_requests(
     mut requests: RequestReader<'_>,
     server: &Arc<Server>,
+    handlers: Handlers,
     client: Client,
     queue: mpsc::Sender<PendingOutcome>,
     sessions: watch::Sender<Arc<ClientSession>>,
@@ -327,7 +333,7 @@ async fn read_requests(
             Err(reason) => return ConnectionEnd::Aborted(reason),
         }
         // Boxed, so that idle connections do not reserve memory for this future.
-        match Box::pin(api::start(server, &client, request, quota)).await {
+        match Box::pin(dispatch::start(server, handlers, &client, request, quota)).await {
             Ok(pending) => slot.send(pending),
             Err(reason) => return ConnectionEnd::Aborted(reason),
         }

@@ -1,4 +1,4 @@
-//! Identifies the brokers that send Fetch and WriteTxnMarkers requests, and serves followers.
+//! Identifies the brokers that send Fetch and WriteTxnMarkers requests.
 //!
 //! A fetch with a replica id turns its connection into a replication stream (ADR 0009), which
 //! moves high watermarks and affects the ISR. The fetch must therefore come
@@ -11,32 +11,17 @@
 //! A transaction coordinator proves that it is a broker with its certificate or with the same key
 //! (`Proof`).
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use common::{
     Audience, BrokerEpoch, BrokerId, BrokerProof, BrokerPublicKey, CertificateHolder, CertificateName,
-    ClusterMember, PartitionId, TopicId, VerifiedProofs,
+    ClusterMember, VerifiedProofs,
 };
 use kafka_wire::{ErrorCode, messages::FetchRequest};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_core::State;
-use replica_manager::{
-    Partition, Quota, Services,
-    replication::{FollowerHandshake, LeaderHost, serve_follower},
-};
-use runtime::{
-    budget::{Class, Owner},
-    connections::record_request,
-    lock::abort_if_poisoned,
-};
+use runtime::lock::abort_if_poisoned;
 use tokio::{sync::oneshot, time::timeout};
-use transport::Stream;
-
-use crate::Server;
 
 /// How long a fetch waits for the sender's registration to appear in this broker's metadata. A
 /// broker may fetch immediately after its registration.
@@ -158,6 +143,15 @@ impl FollowerCheck {
         if is_proven { Ok(MarkerOrigin::Broker) } else { Err(refused) }
     }
 
+    /// Ends the previous stream of a follower. The receiver completes when the new one is replaced.
+    pub(super) fn replace_stream(&self, follower: BrokerId) -> oneshot::Receiver<()> {
+        let (entry, replaced) = oneshot::channel();
+        let mut streams = abort_if_poisoned(self.streams.lock());
+        streams.retain(|_, entry| !entry.is_closed());
+        streams.insert(follower, entry);
+        replaced
+    }
+
     /// Returns the registration of `id` if it is not older than `epoch`. Waits for it if necessary.
     async fn registration(
         &self,
@@ -173,52 +167,5 @@ impl FollowerCheck {
         }
         self.link.refresh_metadata();
         timeout(REGISTRATION_WAIT, self.image.wait_for(find)).await.ok()
-    }
-}
-
-/// Serves the stream of a follower while its registration lasts. Returns why the stream has ended.
-pub(super) async fn serve(stream: &mut Stream, server: &Arc<Server>, follower: FollowerHandshake) -> String {
-    let FollowerHandshake { broker_id, broker_epoch, .. } = follower;
-    let owner = Owner::Follower(broker_id);
-    record_request(&owner, Class::Replication);
-    let memory = server.memory.responses.account(owner, Class::Replication);
-    let (entry, replaced) = oneshot::channel();
-    {
-        let mut streams = abort_if_poisoned(server.followers.streams.lock());
-        streams.retain(|_, entry| !entry.is_closed());
-        streams.insert(broker_id, entry);
-    }
-    let is_outdated = |state: &State| {
-        state.broker(broker_id).is_none_or(|it| it.broker_epoch != broker_epoch).then_some(())
-    };
-    tokio::select! {
-        biased;
-        () = server.image.wait_for(is_outdated) => "the follower's registration has ended".to_owned(),
-        _ = replaced => "the follower has opened another connection".to_owned(),
-        Err(error) = serve_follower(stream, Arc::<Server>::clone(server), follower, memory) => error.to_string(),
-    }
-}
-
-impl LeaderHost for Server {
-    fn services(&self) -> &Services {
-        self.partitions.services()
-    }
-
-    fn quota(&self) -> &Quota {
-        self.partitions.leader_quota()
-    }
-
-    fn replica(&self, topic: TopicId, partition: PartitionId) -> Option<Arc<Partition>> {
-        self.partitions.get_by_id(topic, partition)
-    }
-
-    fn count_sent(&self, bytes: usize) {
-        self.metrics.fetch_requests.inc();
-        self.metrics.replication_bytes_out.inc_by(bytes as u64);
-    }
-
-    fn count_refused(&self) {
-        self.metrics.fetch_requests.inc();
-        self.metrics.failed_fetch.inc();
     }
 }

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use metadata_cache::broker_config::BrokerConfig;
-use runtime::{
-    budget::{fit_to_memory_limit, memory_limit},
-    connections::connections_within,
-};
+use runtime::memory::MemoryShare;
 use settings::broker_config;
 
 /// The memory that a connection counts as: its task, its buffers and a small request.
@@ -30,6 +27,8 @@ pub struct KafkaLimits {
     pub queued_bytes_max: usize,
     /// Memory for decoded requests and their results, in bytes. Also the maximum for one request.
     pub processing_bytes_max: usize,
+    /// Memory for REST bodies and their results, in bytes.
+    pub rest_body_bytes_max: usize,
     /// Maximum number of outstanding requests per connection.
     pub requests_per_connection_max: usize,
     /// Maximum size of a fetch response in bytes (`fetch.max.bytes`). A single larger batch is
@@ -47,24 +46,22 @@ pub struct KafkaLimits {
 }
 
 impl KafkaLimits {
-    /// Returns the memory for REST bodies, in bytes. It holds both the bodies and their results.
-    pub fn rest_body_bytes_max(&self) -> usize {
-        self.processing_bytes_max.saturating_mul(2)
-    }
-
     /// Reads the limits from the broker's settings.
     pub fn new(config: &BrokerConfig) -> Self {
-        let queued_bytes_max =
-            config.get_within(broker_config::QUEUED_MAX_REQUEST_BYTES, memory_limit() / 32);
+        let setting = broker_config::QUEUED_MAX_REQUEST_BYTES;
+        let queued_bytes_max = config.get_within(setting, MemoryShare::KafkaRequests.bytes());
+        let configured = config.is_set(setting).then_some(queued_bytes_max.max(BUDGET_BYTES_MIN));
         Self {
-            connections_max: connections_within(fit_to_memory_limit(usize::MAX), CONNECTION_BYTES),
+            connections_max: MemoryShare::KafkaConnections.count(CONNECTION_BYTES),
             idle_timeout: config.get(broker_config::CONNECTIONS_MAX_IDLE_MS),
             session_max: Some(config.get(broker_config::CONNECTIONS_MAX_REAUTH_MS))
                 .filter(|time| !time.is_zero()),
             request_bytes_max: config.request_bytes_max(),
             queued_bytes_max,
-            processing_bytes_max: queued_bytes_max.max(BUDGET_BYTES_MIN),
-            sending_bytes_max: queued_bytes_max.max(BUDGET_BYTES_MIN),
+            processing_bytes_max: configured.unwrap_or_else(|| MemoryShare::KafkaProcessing.bytes()),
+            rest_body_bytes_max: configured
+                .map_or_else(|| MemoryShare::RestBodies.bytes(), |bytes| bytes.saturating_mul(2)),
+            sending_bytes_max: configured.unwrap_or_else(|| MemoryShare::KafkaResponses.bytes()),
             fetch_bytes_max: config.get(broker_config::FETCH_MAX_BYTES),
             fetch_sessions_max: config.get(broker_config::MAX_INCREMENTAL_FETCH_SESSION_CACHE_SLOTS),
             fetch_session_eviction: config.get(broker_config::MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS),
@@ -82,6 +79,7 @@ impl Default for KafkaLimits {
             request_bytes_max: 100 << 20,
             queued_bytes_max: 128 << 20,
             processing_bytes_max: 128 << 20,
+            rest_body_bytes_max: 256 << 20,
             requests_per_connection_max: 64,
             fetch_bytes_max: 55 << 20,
             sending_bytes_max: 128 << 20,

@@ -17,7 +17,12 @@ use metadata_core::State;
 use runtime::{TaskKind, Tasks, accept_connections, connections::ConnectionSlot, listen::BindError};
 use transport::{Listener, ReservedPort, Socket};
 
-use super::{Server, api, connection};
+use super::{
+    Server,
+    api::{self, shared::topics::is_listed},
+    connection,
+    dispatch::Handlers,
+};
 
 /// The maximum number of connections waiting to be accepted, per address.
 const BACKLOG: u32 = 1024;
@@ -84,24 +89,27 @@ fn bind_address(address: SocketAddr) -> io::Result<(ReservedPort, SocketAddr)> {
 /// Starts a task for each listener. Each task accepts clients as soon as the metadata lists the
 /// listener for this broker, and stops at shutdown. The first listener is the inter-broker
 /// listener.
+///
+/// Inline, so that the cold caller compiles the handlers for administration.
+#[inline]
 pub fn serve(tasks: &Tasks, listeners: Vec<BoundListener>, server: &Arc<Server>) {
     if listeners.is_empty() {
         server.set_open();
     }
 
     for listener in listeners {
-        serve_listener(tasks, listener, Arc::clone(server));
+        serve_listener(tasks, listener, Arc::clone(server), api::handler);
     }
 }
 
-fn serve_listener(tasks: &Tasks, listener: BoundListener, server: Arc<Server>) {
+fn serve_listener(tasks: &Tasks, listener: BoundListener, server: Arc<Server>, handlers: Handlers) {
     let connections = tasks.clone();
     let BoundListener { name, port, ports } = listener;
     tasks.spawn(TaskKind::Listener, "kafka.listener", move |stop| async move {
         let broker_id = server.settings.broker_id;
         let is_registered = |state: &State| {
             let has_name = |broker: &Broker| broker.listeners.iter().any(|listener| listener.name == name);
-            api::is_listed(state, broker_id, &name) && state.broker(broker_id).is_some_and(has_name)
+            is_listed(state, broker_id, &name) && state.broker(broker_id).is_some_and(has_name)
         };
         let registered = server.image.wait_for(|state| is_registered(state).then_some(()));
         if stop.or(registered).await.is_none() {
@@ -111,8 +119,12 @@ fn serve_listener(tasks: &Tasks, listener: BoundListener, server: Arc<Server>) {
         server.listener_opened();
         tracing::info!(event = "kafka.listening", listener = %name, port, "accepting Kafka clients");
         let acceptors = listeners.into_iter().map(|listener| {
-            let acceptor =
-                Acceptor { tasks: connections.clone(), name: name.clone(), server: Arc::clone(&server) };
+            let acceptor = Acceptor {
+                tasks: connections.clone(),
+                name: name.clone(),
+                server: Arc::clone(&server),
+                handlers,
+            };
             let start = move |socket, peer, slot| acceptor.start(socket, peer, slot);
             let limits = || server.connection_limits();
             accept_connections(listener, &stop, "kafka.refused", &server.connections, limits, start)
@@ -143,16 +155,18 @@ struct Acceptor {
     tasks: Tasks,
     name: ListenerName,
     server: Arc<Server>,
+    handlers: Handlers,
 }
 
 impl Acceptor {
     fn start(&self, socket: Socket, peer: SocketAddr, slot: ConnectionSlot) {
         let server = Arc::clone(&self.server);
         let name = self.name.clone();
+        let handlers = self.handlers;
         self.tasks.spawn(TaskKind::Connection, "kafka.connection", move |stop| {
             // Boxed, because the wrapping futures would otherwise each reserve space for this one,
             // and most connections are idle.
-            slot.serve(Box::pin(connection::serve(socket, name, peer, server, stop)))
+            slot.serve(Box::pin(connection::serve(socket, name, peer, server, handlers, stop)))
         });
     }
 }

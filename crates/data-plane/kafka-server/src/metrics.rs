@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use metadata_cache::image::SharedImage;
-use prometheus_client::{
-    metrics::{counter::Counter, family::Family, histogram::Histogram},
-    registry::{Registry, Unit},
-};
+use runtime::metrics::{Counter, Family, Histogram, Scrape};
 
 use super::topic_counter::TopicCounter;
 
@@ -66,57 +63,86 @@ impl KafkaMetrics {
         self.connections_aborted.inc();
     }
 
-    pub(super) fn register(&self, registry: &mut Registry) {
-        registry.register_with_unit(
-            "dmq_request_duration",
-            "Time from the arrival of a Kafka request to its response, by API",
-            Unit::Seconds,
-            self.requests.clone(),
+    pub(super) fn write_metrics(&self, scrape: &mut Scrape) {
+        scrape.durations(
+            "dmq_request_duration_seconds",
+            "Time from the arrival of a Kafka request to its response, by API.",
+            &self.requests,
         );
-        registry.register(
+        scrape.counter(
             "dmq_kafka_connections_cut",
-            "Connections closed because the client sent an invalid request or was too slow",
-            self.connections_aborted.clone(),
+            "Connections closed because the client sent an invalid request or was too slow.",
+            self.connections_aborted.get(),
         );
-        registry.register(
+        scrape.counter(
             "dmq_throttled_requests",
-            "Kafka requests after which the client had to pause because of a quota",
-            self.throttled_requests.clone(),
+            "Kafka requests after which the client had to pause because of a quota.",
+            self.throttled_requests.get(),
         );
-        self.register_topic_counters(registry);
-    }
-
-    fn register_topic_counters(&self, registry: &mut Registry) {
-        registry.register(
+        scrape.counter(
+            "kafka_server_brokertopicmetrics_replicationbytesout",
+            "Bytes of record batches sent to followers.",
+            self.replication_bytes_out.get(),
+        );
+        scrape.counter(
+            "kafka_server_brokertopicmetrics_totalproducerequests",
+            "Partitions of produce requests.",
+            self.produce_requests.get(),
+        );
+        scrape.counter(
+            "kafka_server_brokertopicmetrics_totalfetchrequests",
+            "Partitions of fetch requests.",
+            self.fetch_requests.get(),
+        );
+        scrape.counter(
+            "kafka_server_brokertopicmetrics_failedproducerequests",
+            "Partitions of produce requests that failed.",
+            self.failed_produce.get(),
+        );
+        scrape.counter(
+            "kafka_server_brokertopicmetrics_failedfetchrequests",
+            "Partitions of fetch requests that failed.",
+            self.failed_fetch.get(),
+        );
+        self.reported_records.write(
+            scrape,
             "dmq_schema_invalid_records",
-            "Invalid records that schema validation has only reported, by topic; at most 100 per batch",
-            self.reported_records.clone(),
+            "Invalid records that schema validation has only reported, by topic; at most 100 per batch.",
         );
-        registry.register(
+        self.rejected_records.write(
+            scrape,
             "dmq_schema_rejected_records",
-            "Invalid records for which a leader has rejected a batch, by topic; at most 100 per batch",
-            self.rejected_records.clone(),
+            "Invalid records for which a leader has rejected a batch, by topic; at most 100 per batch.",
         );
-        let topic_counter = [
-            ("messagesin", "Records appended for producers, by topic", &self.messages_in),
-            ("bytesin", "Bytes of record batches appended for producers, by topic", &self.bytes_in),
-            ("bytesout", "Bytes of record batches sent to consumers, by topic", &self.bytes_out),
-        ];
-        for (name, help, counter) in topic_counter {
-            registry.register(format!("kafka_server_brokertopicmetrics_{name}"), help, counter.clone());
-            // Encoding the counter updates this gauge, so the gauge comes second.
-            let help = format!("Topics that have no series for {name} because of the limit");
-            registry.register(format!("dmq_omitted_{name}_topics"), help, counter.omitted.clone());
-        }
-        let counters = [
-            ("replicationbytesout", "Bytes of record batches sent to followers", &self.replication_bytes_out),
-            ("totalproducerequests", "Partitions of produce requests", &self.produce_requests),
-            ("totalfetchrequests", "Partitions of fetch requests", &self.fetch_requests),
-            ("failedproducerequests", "Partitions of produce requests that failed", &self.failed_produce),
-            ("failedfetchrequests", "Partitions of fetch requests that failed", &self.failed_fetch),
-        ];
-        for (name, help, counter) in counters {
-            registry.register(format!("kafka_server_brokertopicmetrics_{name}"), help, counter.clone());
-        }
+        let omitted = self.messages_in.write(
+            scrape,
+            "kafka_server_brokertopicmetrics_messagesin",
+            "Records appended for producers, by topic.",
+        );
+        scrape.gauge(
+            "dmq_omitted_messagesin_topics",
+            "Topics that have no series for messagesin because of the limit.",
+            omitted,
+        );
+        let omitted = self.bytes_in.write(
+            scrape,
+            "kafka_server_brokertopicmetrics_bytesin",
+            "Bytes of record batches appended for producers, by topic.",
+        );
+        scrape.gauge(
+            "dmq_omitted_bytesin_topics",
+            "Topics that have no series for bytesin because of the limit.",
+            omitted,
+        );
+        let omitted = self.bytes_out.write(
+            scrape,
+            "kafka_server_brokertopicmetrics_bytesout",
+            "Bytes of record batches sent to consumers, by topic.",
+        );
+        scrape.gauge(
+            "dmq_omitted_bytesout_topics",
+            "Topics that have no series for bytesout because of the limit.",
+            omitted,
+        );
     }
 }

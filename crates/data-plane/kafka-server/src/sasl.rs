@@ -37,7 +37,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::{
-    api::join_pieces,
+    api::shared::join_pieces,
     writer::{EncodedResponse, PendingOutcome, RequestOutcome},
 };
 

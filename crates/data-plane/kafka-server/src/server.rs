@@ -13,12 +13,12 @@ use metadata_cache::{
     producer_ids::ProducerIds,
 };
 use metadata_client::{Call, CallError, ControllerDiscovery, HttpClient, MetadataClient};
-use prometheus_client::registry::Registry;
 use record_service::ClientActivity;
 use replica_manager::{Partitions, RecordValidator};
 use runtime::{
     budget::{Budget, LongWork, PoolCollector},
     connections::{ConnectionLimits, ConnectionPool},
+    metrics::Scrape,
 };
 use serde::de::DeserializeOwned;
 use settings::{
@@ -28,8 +28,6 @@ use settings::{
 use shares::ShareManager;
 
 use super::{
-    api,
-    cost::{DecodedRequest, RequestBody},
     fetch_sessions::FetchSessions,
     followers::FollowerCheck,
     limits::{CONNECTION_BYTES, KafkaLimits},
@@ -80,8 +78,6 @@ pub struct Services {
 #[derive(Debug)]
 pub struct Server {
     pub(super) settings: KafkaSettings,
-    /// A direct call of [`api::decode`] would compile all handlers in this crate.
-    pub(super) decode: fn(RequestBody<'_>) -> DecodedRequest,
     /// Current broker settings.
     pub(super) config: LiveConfig,
     /// The resource limits that the broker was started with.
@@ -125,7 +121,7 @@ fn connection_limits(config: &LiveConfig, possible: usize) -> ConnectionLimits {
 impl Server {
     /// Creates a server without connections.
     ///
-    /// Inline, so that the cold caller compiles the handlers for administration.
+    /// Inline, so that the cold caller compiles it.
     #[inline]
     pub fn new(settings: KafkaSettings, services: Services, validator: Box<dyn RecordValidator>) -> Self {
         let limits = settings.limits;
@@ -137,7 +133,6 @@ impl Server {
             controller_proof: services.link.controller_proof(),
             followers: FollowerCheck::new(settings.broker_id, Arc::clone(&image), services.link),
             settings,
-            decode: api::decode,
             config,
             limits,
             metrics: KafkaMetrics::new(&image),
@@ -180,10 +175,9 @@ impl Server {
         self.settings.listeners.iter().any(|known| known.name == *listener && known.tls_ends_at_proxy)
     }
 
-    /// Registers the metrics of Kafka clients for `/metrics`.
-    pub fn register_metrics(&self, registry: &mut Registry) {
-        self.metrics.register(registry);
-        self.fetch_sessions.register(registry);
+    pub fn write_metrics(&self, scrape: &mut Scrape) {
+        self.metrics.write_metrics(scrape);
+        self.fetch_sessions.write_metrics(scrape);
     }
 
     /// Adds the pools that Kafka clients use.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fmt,
     sync::{
         Arc, PoisonError, RwLock,
         atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -11,15 +10,10 @@ use std::{
 
 use common::{TopicId, TopicName};
 use metadata_cache::image::SharedImage;
-use prometheus_client::{
-    encoding::{EncodeMetric, MetricEncoder},
-    metrics::{
-        MetricType,
-        counter::{ConstCounter, Counter},
-        gauge::Gauge,
-    },
+use runtime::{
+    metrics::{Counter, Scrape},
+    worst_cases::{WorstCases, severity},
 };
-use runtime::worst_cases::{WorstCases, severity};
 
 /// Maximum number of topics with their own time series. The busiest topics get one.
 const TOPICS_MAX: usize = 1_000;
@@ -31,8 +25,6 @@ pub(super) struct TopicCounter {
     topics: Arc<RwLock<BTreeMap<Box<str>, TopicCount>>>,
     /// The number of topics after the last removal of deleted ones.
     swept_len: Arc<AtomicUsize>,
-    /// The number of topics that the last scrape omitted.
-    pub(super) omitted: Gauge,
     image: SharedImage,
 }
 
@@ -51,7 +43,6 @@ impl TopicCounter {
             total: Counter::default(),
             topics: Arc::default(),
             swept_len: Arc::default(),
-            omitted: Gauge::default(),
             image: Arc::clone(image),
         }
     }
@@ -92,29 +83,23 @@ impl TopicCounter {
         }
         self.swept_len.store(topics.len(), Ordering::Relaxed);
     }
-}
 
-impl EncodeMetric for TopicCounter {
-    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+    /// Writes the total and the busiest topics. Returns the number of omitted topics.
+    pub(super) fn write(&self, scrape: &mut Scrape, name: &'static str, help: &'static str) -> usize {
         self.remove_deleted_topics();
         let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
         let mut busiest = WorstCases::new(TOPICS_MAX);
         for (topic, count) in topics.iter() {
             let current = count.current.load(Ordering::Relaxed);
             let recent = current.saturating_sub(count.scraped.swap(current, Ordering::Relaxed));
-            busiest.add([recent, current].map(severity), (topic, current));
+            busiest.add([recent, current].map(severity), (Some(&**topic), current));
         }
-        let (busiest, omitted) = busiest.finish();
-        self.omitted.set(severity(omitted));
-        for (topic, count) in busiest {
-            ConstCounter::new(count).encode(encoder.encode_family(&[("topic", &**topic)])?)?;
-        }
-        // A family without labels would write empty braces.
-        self.total.encode(encoder)
-    }
-
-    fn metric_type(&self) -> MetricType {
-        MetricType::Counter
+        let (mut series, omitted) = busiest.finish();
+        series.push((None, self.total.get()));
+        let mut each =
+            scrape.each(&series, |(topic, _)| topic.iter().map(|it| ("topic", (*it).to_owned())).collect());
+        each.counter(name, help, |(_, count)| *count);
+        omitted
     }
 }
 
@@ -124,7 +109,6 @@ mod tests {
     use http_api::{ClusterMetadata, Delta, DeltaSet};
     use metadata_cache::image::MetadataImage;
     use metadata_core::Event;
-    use prometheus_client::{encoding::text::encode, registry::Registry};
 
     use super::*;
 
@@ -163,12 +147,13 @@ mod tests {
         let created = |number| Event::TopicCreated { topic: Arc::new(topic(number)) };
         apply(&image, (0..=TOPICS_MAX).map(created));
         let counter = TopicCounter::new(&image);
-        let mut registry = Registry::default();
-        registry.register("bytesin", "Bytes", counter.clone());
+        let omitted = std::cell::Cell::new(0);
         let lines = || {
-            let mut text = String::new();
-            encode(&mut text, &registry).unwrap();
-            text.lines()
+            let mut scrape = Scrape::default();
+            omitted.set(counter.write(&mut scrape, "bytesin", "Bytes"));
+            scrape
+                .finish()
+                .lines()
                 .filter(|line| line.starts_with("bytesin_total"))
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
@@ -184,7 +169,7 @@ mod tests {
             assert!(before.iter().any(|found| found == line), "{line}");
         }
         assert_eq!(before.len(), TOPICS_MAX + 1);
-        assert_eq!(counter.omitted.get(), 1);
+        assert_eq!(omitted.get(), 1);
 
         // An omitted topic is reported with its whole count when it becomes busy.
         assert!(!before.iter().any(|line| line.contains("t999")));
@@ -196,7 +181,7 @@ mod tests {
         let Topic { topic_name, topic_id, .. } = topic(0);
         apply(&image, [Event::TopicDeleted { topic_name, topic_id, restorable_until_ms: None }]);
         let after = lines();
-        assert_eq!(counter.omitted.get(), 0);
+        assert_eq!(omitted.get(), 0);
         assert!(after.contains(&last) && after.iter().any(|line| line == "bytesin_total 1010"));
         assert!(!after.iter().any(|line| line.contains("\"t0\"")));
         assert_eq!(after.len(), TOPICS_MAX + 1);

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::{BrokerId, Topic};
-use runtime::budget::memory_headroom;
+use runtime::memory::MemoryShare;
 use settings::{
     Configs, SettingKey, SettingValue, TopicConfig,
     broker_config::{self, BrokerSetting, UpdateMode},
@@ -68,7 +68,7 @@ impl BrokerConfig {
     /// Returns `socket.request.max.bytes`. A request is in memory as a whole, so the default
     /// follows the memory limit.
     pub fn request_bytes_max(&self) -> usize {
-        self.get_within(broker_config::SOCKET_REQUEST_MAX_BYTES, memory_headroom() / 16)
+        self.get_within(broker_config::SOCKET_REQUEST_MAX_BYTES, MemoryShare::LargeRequest.bytes())
     }
 }
 

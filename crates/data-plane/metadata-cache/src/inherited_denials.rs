@@ -9,7 +9,6 @@ use access::{
 use common::{BrokerProof, TopicName};
 use http_api::acls::AlterAclsRequest;
 use metadata_client::{MetadataClient, api};
-use settings::services_json::AuthorizationMode;
 use tokio::time::timeout;
 
 use crate::image::SharedImage;
@@ -23,22 +22,18 @@ const AUTOMATIC_ACLS_MAX: usize = ACLS_MAX - ACLS_PER_COMMAND_MAX;
 /// Adds the ACLs that protect copies of records.
 #[derive(Debug, Clone)]
 pub struct InheritedDenials {
-    pub mode: AuthorizationMode,
     pub image: SharedImage,
     pub metadata: MetadataClient,
     pub proof: BrokerProof,
 }
 
 impl InheritedDenials {
-    /// Denies Read on the topic `copy` to all users to whom it is denied on `source`. Does nothing
-    /// while permissions are off.
+    /// Denies Read on the topic `copy` to all users to whom it is denied on `source`. The ACLs are
+    /// also needed while permissions are off, because the copy outlives that setting.
     ///
     /// # Errors
     /// Returns the reason why `copy` is not protected. It may be temporary.
     pub async fn add(&self, source: &TopicName, copy: &str) -> Result<(), String> {
-        if self.mode == AuthorizationMode::Off {
-            return Ok(());
-        }
         let acls = self.image.read(|state| state.access().acls().clone());
         let add = acls.missing_denials(source, copy, Operation::Read);
         if add.is_empty() {

@@ -2,11 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use coordinator::jobs::UnreadRecords;
 use http_api::{
     queues::{DELAY_MS_MAX, JOB_ID_BYTES_MAX},
     records::{ReadRecord, RecordHeader},
 };
+use jobs::UnreadRecords;
 
 use crate::problems::{TIMES_MS, check_id};
 

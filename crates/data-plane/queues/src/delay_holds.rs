@@ -4,13 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::{CollectTree, Offset, PartitionId, TopicName};
-use coordinator::jobs::{FetchPositions, ListQueues, SourcePosition};
+use futures_util::future::BoxFuture;
 use http_api::holds::{CleanupHold, HoldReason, HoldReport};
+use jobs::{FetchPositions, ListQueues, SourcePosition};
+use record_service::holds::HoldSource;
 
 use crate::{QueueService, requests};
 
-/// Adds the holds of the queues that this broker owns.
-pub(crate) async fn add_holds(service: &QueueService, report: &mut HoldReport) {
+impl HoldSource for QueueService {
+    fn report(&self) -> BoxFuture<'_, HoldReport> {
+        Box::pin(delay_holds(self))
+    }
+}
+
+/// Returns the holds of the queues that this broker owns.
+async fn delay_holds(service: &QueueService) -> HoldReport {
+    let mut report = HoldReport::default();
     for queues in service.queues.call_available(&ListQueues::DELAY_TOPICS).await {
         let mut is_complete = true;
         for queue in queues {
@@ -22,6 +31,7 @@ pub(crate) async fn add_holds(service: &QueueService, report: &mut HoldReport) {
         // After an incomplete report, brokers keep the holds that they know.
         report.state_partitions += usize::from(is_complete);
     }
+    report
 }
 
 fn holds_of(service: &QueueService, queue: &TopicName, positions: &[SourcePosition]) -> Vec<CleanupHold> {

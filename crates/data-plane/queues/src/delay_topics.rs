@@ -22,14 +22,14 @@ use std::{
 use access::{WorkOwner, quota::QuotaKey};
 use bytes::Bytes;
 use common::{CollectTree, Offset, PartitionId, TopicId, TopicName};
-use coordinator::jobs::{
-    AckJobs, CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, OtherJobs,
-    PartitionCounts, SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
-};
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode, Problem,
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
+};
+use jobs::{
+    AckJobs, CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, OtherJobs,
+    PartitionCounts, SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
 };
 use kafka_client::{IsolationLevel, TopicPartition};
 use record_service::{PageQuery, ReadError, convert::RecordPart};

@@ -1,8 +1,8 @@
 //! The job that holds a record of a delay topic until it is due.
 
 use common::{Fnv1a, PartitionId};
-use coordinator::jobs::PartitionCounts;
 use http_api::records::NewRecord;
+use jobs::PartitionCounts;
 use kafka_client::producer::partition_of_key;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -8,12 +8,9 @@ use std::{collections::BTreeMap, time::Duration};
 use access::{WorkOwner, quota::QuotaKey};
 use bytes::Bytes;
 use common::TopicName;
-use coordinator::{
-    JobId,
-    jobs::{AckJobs, FailJobs, JobBody, JobLease, OtherJobs, PartitionCounts, TakenJob},
-};
 use futures_util::future::join_all;
 use http_api::{ErrorCode, Problem};
+use jobs::{AckJobs, FailJobs, JobBody, JobId, JobLease, OtherJobs, PartitionCounts, TakenJob};
 use tokio::time::Instant;
 
 use crate::{
@@ -46,7 +43,7 @@ impl DueRecords<'_> {
     /// Writes records and finishes their jobs. Records that cannot be written are retried later.
     /// Jobs without a result keep the lease, so the next take returns them again.
     pub(crate) async fn deliver(&self, jobs: &[TakenJob]) -> Result<(), Problem> {
-        let _delivery = self.service.delivery_hold.start_delivery().await;
+        let _delivery = self.service.records.delivery_hold.start_delivery().await;
         // The jobs by the delay until their next attempt, if there is one, and their error.
         let mut failed: BTreeMap<(Option<i64>, String), Vec<JobId>> = BTreeMap::new();
         let (blocked, ready): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.blocked_until_ms.is_some());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use access::{Operation, ResourceType, WorkOwner, quota::QuotaKey};
 use auth::{Authorizer, QuotaLimiter, quotas::owner_throttled};
 use common::{TopicName, pool::Class};
-use coordinator::jobs::{OwnerRules, Throttled};
+use jobs::{OwnerRules, Throttled};
 
 /// Checks the owners of schedules and delay topics.
 #[derive(Debug)]

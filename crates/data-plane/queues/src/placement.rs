@@ -1,7 +1,7 @@
 //! Chooses the partition of a delayed record in its target.
 
 use common::PartitionId;
-use coordinator::jobs::PartitionCounts;
+use jobs::PartitionCounts;
 use serde::{Deserialize, Serialize};
 
 /// The choice of the producer's partitioner. Clients hash keys in different ways, so the broker

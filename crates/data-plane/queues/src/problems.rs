@@ -4,9 +4,9 @@ use std::ops::RangeInclusive;
 
 use access::quota::QuotaKey;
 use auth::quotas::exhausted;
-use coordinator::jobs::JobsError;
 use coordinator_runtime::CoordinatorError;
-use http_api::{ErrorCode, Problem, paths, queues::JOB_ID_BYTES_MAX};
+use http_api::{ErrorCode, Problem, queues::JOB_ID_BYTES_MAX, routes};
+use jobs::JobsError;
 
 /// Converts a queue error to a problem.
 pub fn from_jobs_error(queue: &str, error: &JobsError) -> Problem {
@@ -51,7 +51,7 @@ pub fn unknown_queue(queue: &str) -> Problem {
 /// Explains how to create an unknown queue. Returns other problems unchanged.
 pub fn suggest_creation(mut problem: Problem, queue: &str) -> Problem {
     if problem.code == ErrorCode::UnknownQueue {
-        let path = paths::queue(queue);
+        let path = routes::DESCRIBE_QUEUE.path_with(&[&queue]);
         problem.detail =
             format!("queue `{queue}` does not exist; create it with `PUT {path}`, or add `?create=true`");
     }

@@ -4,9 +4,9 @@ use std::{future::Future, pin::pin};
 
 use access::WorkOwner;
 use common::{MetadataVersion, TopicName};
-use coordinator::jobs::{Call, JobsError, StopWaiting, TakeJobs, TakenJob};
 use futures_util::future;
 use http_api::{ErrorCode, Problem};
+use jobs::{Call, JobsError, StopWaiting, TakeJobs, TakenJob};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{QueueService, problems};

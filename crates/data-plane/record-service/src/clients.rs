@@ -13,6 +13,7 @@ use std::{
 use auth::{ClientSession, client_session::ClientSoftware, quotas::BROKER_CLIENT_IDS};
 use common::PrincipalName;
 use runtime::clock::{self, MonotonicClock};
+use settings::services_json::{AuthorizationMode, SecurityConfig, SecurityMode};
 use tokio::time::Instant;
 
 /// Longer client ids are truncated, because every traced batch can have a different one.
@@ -44,6 +45,7 @@ pub struct ClientConnections {
 /// An open connection.
 #[derive(Debug)]
 pub struct ConnectionInfo {
+    evidence: BrokerEvidence,
     opened_at_ms: u64,
     /// Measures the time since the connection was opened.
     clock: MonotonicClock,
@@ -86,13 +88,41 @@ impl ClientIdentity {
     }
 }
 
+/// How a connection shows that it belongs to a broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BrokerEvidence {
+    Certificate,
+    /// Brokers without a certificate differ from anonymous clients only by their client id.
+    CertificateOrClientId,
+}
+
+impl BrokerEvidence {
+    /// Permissions are enforced only once all brokers have certificates.
+    pub fn of(security: &SecurityConfig) -> Self {
+        if security.mode != SecurityMode::Off && security.authorization == AuthorizationMode::Enforce {
+            Self::Certificate
+        } else {
+            Self::CertificateOrClientId
+        }
+    }
+
+    /// A user with a login is never a broker, with any client id.
+    pub fn is_broker(self, session: &ClientSession, client_id: &str) -> bool {
+        session.node().is_some()
+            || (self == Self::CertificateOrClientId
+                && client_id.starts_with(BROKER_CLIENT_IDS)
+                && session.principal().name().is_anonymous())
+    }
+}
+
 fn shorten(client_id: &str) -> &str {
     client_id.get(..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)).unwrap_or_default()
 }
 
 impl ConnectionInfo {
-    pub fn new(session: &Arc<ClientSession>) -> Self {
+    pub fn new(session: &Arc<ClientSession>, evidence: BrokerEvidence) -> Self {
         Self {
+            evidence,
             opened_at_ms: clock::unix_ms(),
             clock: MonotonicClock::start(),
             session: Mutex::new(Arc::clone(session)),
@@ -125,7 +155,7 @@ impl ConnectionInfo {
     fn client(&self) -> Option<(ClientIdentity, bool)> {
         let session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let client_id = self.client_id.get().map_or("", String::as_str);
-        let is_broker = session.node().is_some() || client_id.starts_with(BROKER_CLIENT_IDS);
+        let is_broker = self.evidence.is_broker(&session, client_id);
         (!is_broker).then(|| (ClientIdentity::new(&session, client_id), session.is_encrypted()))
     }
 }
@@ -183,12 +213,25 @@ mod tests {
     }
 
     #[test]
+    fn the_client_id_of_a_broker_hides_no_client_while_permissions_are_enforced() {
+        let session = ClientSession::anonymous(ListenerName::PLAINTEXT, "10.0.0.7:5000".parse().unwrap());
+        let security = SecurityConfig {
+            mode: SecurityMode::Required,
+            authorization: AuthorizationMode::Enforce,
+            ..SecurityConfig::default()
+        };
+        let connection = ConnectionInfo::new(&Arc::new(session), BrokerEvidence::of(&security));
+        connection.note_request("dmq-broker-101-gateway", Instant::now());
+        assert!(connection.client().is_some());
+    }
+
+    #[test]
     fn connections_are_listed_by_client_until_they_end() {
         let open = OpenConnections::default();
         let connect = |client_id: &str| {
             let peer = "10.0.0.7:5000".parse().unwrap();
             let session = Arc::new(ClientSession::anonymous(ListenerName::PLAINTEXT, peer));
-            let connection = Arc::new(ConnectionInfo::new(&session));
+            let connection = Arc::new(ConnectionInfo::new(&session, BrokerEvidence::CertificateOrClientId));
             connection.note_request("", Instant::now());
             connection.note_request(client_id, Instant::now());
             open.add(&connection)

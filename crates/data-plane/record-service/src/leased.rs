@@ -51,7 +51,7 @@ pub struct ConvertedRecords {
 pub enum ConversionError {
     /// The broker is overloaded.
     Busy(Problem),
-    /// REST cannot return the records before `next`. `reason` is the text for their dead letters.
+    /// REST cannot return the records before `next`. `reason` is recorded with their rejection.
     Unreadable { problem: Problem, reason: String, next: Offset },
 }
 

@@ -20,10 +20,7 @@ use runtime::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-use crate::{RecordService, convert, decoding::PageDecoder, problems};
-
-/// Maximum size of the batches that are read for one page, in bytes.
-pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
+use crate::{RecordService, convert, decoding::PageDecoder, limits::READ_BYTES_MAX, problems};
 
 /// Uncompressed batches up to this size, in bytes, are converted on the current thread.
 const SMALL_BYTES: usize = 64 << 10;

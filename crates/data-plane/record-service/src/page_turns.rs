@@ -3,8 +3,8 @@
 
 use runtime::budget::Turns;
 
-/// The part of the headroom that allows one more turn of each kind for each owner, in bytes.
-const HEADROOM_BYTES_PER_TURN: usize = 256 << 20;
+/// The part of `LetterPages` that allows one more turn of each kind for each owner, in bytes.
+const BYTES_PER_TURN: usize = 8 << 20;
 
 /// The number of turns of an owner without a memory limit.
 const TURNS_PER_OWNER_MAX: usize = 16;
@@ -24,8 +24,8 @@ pub struct PageTurns {
 }
 
 impl PageTurns {
-    pub fn within(headroom_bytes: usize) -> Self {
-        let per_owner = (headroom_bytes / HEADROOM_BYTES_PER_TURN).clamp(1, TURNS_PER_OWNER_MAX);
+    pub fn within(share_bytes: usize) -> Self {
+        let per_owner = (share_bytes / BYTES_PER_TURN).clamp(1, TURNS_PER_OWNER_MAX);
         let turns = || Turns::new(2 * per_owner, per_owner);
         let lag_reads = (8 * per_owner).min(LAG_READS_PER_OWNER_MAX);
         Self { lag: Turns::new(4 * lag_reads, lag_reads), letters: turns(), originals: turns() }
@@ -41,7 +41,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_user_holds_one_page_of_dead_letters_under_the_lowest_limit() {
-        let turns = PageTurns::within(256 << 20);
+        let turns = PageTurns::within(8 << 20);
         let [busy, other]: [Owner; 2] = ["User:busy", "User:other"].map(|text| text.parse().unwrap());
         let _page = turns.letters.take(&busy).await;
         assert!(turns.letters.take(&busy).now_or_never().is_none());

@@ -1,4 +1,4 @@
-//! Reads the records of any partition, for delay topics, dead letters and the lag of groups.
+//! Reads the records of any partition, for the other services of a broker.
 //!
 //! The batches come from the local log, or with a Fetch request from the leader. This broker
 //! converts them, so the work is charged to the current client. Topics are addressed by their id,
@@ -30,7 +30,8 @@ use crate::{
     RecordService,
     convert::{self, ConvertedPage, PageRequest, RecordFilter, RecordPart, UnreadableRecord},
     decoding::PageDecoder,
-    local_read::{READ_BYTES_MAX, convert_on_thread, read_batches},
+    limits::READ_BYTES_MAX,
+    local_read::{convert_on_thread, read_batches},
     problems,
 };
 

@@ -24,16 +24,18 @@ use metadata_client::HttpClient;
 use replica_manager::Partitions;
 use runtime::{
     Shutdown,
-    budget::{Budget, PoolCollector, Turn, Turns, memory_headroom, memory_limit},
+    budget::{Budget, PoolCollector, Turn, Turns},
     connections::current_client,
+    memory::MemoryShare,
 };
 use settings::topic_config::TopicConfig;
 use tokio::time::Instant;
 
 use crate::{
-    Peers,
+    HoldRequests, Peers,
     buffer_share::BufferShare,
-    local_read::READ_BYTES_MAX,
+    delivery_hold::DeliveryHold,
+    limits::{DELIVERY_TIMEOUT, READ_BYTES_MAX},
     page_turns::PageTurns,
     problems,
     search_budget::SearchBudget,
@@ -41,31 +43,16 @@ use crate::{
     user_clients::{UserClient, UserClients},
 };
 
-/// How long to keep retrying a write before its outcome is reported as unknown.
-pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// How long a request waits for a topic that this broker does not know, because the topic may be
 /// new.
 const TOPIC_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// The memory for records that wait in the shared producers, in bytes.
-const BUFFER_BYTES_MAX: usize = 64 << 20;
 
 /// The memory that a stream counts as, in bytes. If its client is slow, it holds a batch of 1 MiB
 /// from each of three leaders, and one that is being sent.
 const STREAM_BYTES: usize = 4 << 20;
 
-/// The memory of all streams, in bytes. One user can open 540.
-const STREAMS_BYTES_MAX: usize = 3 << 30;
-
-/// The maximum number of pages that are being read and converted for one owner.
-const READS_PER_OWNER_MAX: usize = 64;
-
-/// The maximum number of users with their own Kafka client.
-const USER_CLIENTS_MAX: usize = 32;
-
-/// The part of the memory limit that allows one such client, in bytes.
-const LIMIT_BYTES_PER_CLIENT: usize = 64 << 20;
+/// The memory of a user's own Kafka client without its records, in bytes.
+const CLIENT_BYTES: usize = 256 << 10;
 
 /// Writes and reads the records of any partition, for the REST API and the background tasks.
 #[derive(Debug)]
@@ -90,6 +77,8 @@ pub struct RecordService {
     /// Held while a record that is too large for a page is in memory.
     large_records: Turns,
     pub page_turns: PageTurns,
+    pub delivery_hold: DeliveryHold,
+    pub hold_requests: HoldRequests,
 }
 
 /// The decisions of the circuit breakers for one request, its producers, and its memory in them.
@@ -126,7 +115,7 @@ impl RecordService {
         http: &HttpClient,
         shutdown: &Shutdown,
     ) -> Self {
-        let reads_per_owner = (memory_limit() / 128 / READ_BYTES_MAX).clamp(2, READS_PER_OWNER_MAX);
+        let reads_per_owner = MemoryShare::RestReads.count(2 * READ_BYTES_MAX);
         Self {
             broker_id,
             image: Arc::clone(image),
@@ -136,13 +125,15 @@ impl RecordService {
             shutdown: shutdown.clone(),
             clients: OnceLock::new(),
             leaders_as_of: AtomicU64::new(0),
-            buffer: Budget::new("rest_writes", BUFFER_BYTES_MAX.min(memory_limit() / 32)),
+            buffer: Budget::new("rest_writes", MemoryShare::RestWrites.bytes()),
             transactional_producers: TransactionalProducers::new(broker_id),
             streams: Pool::default(),
             reads: Turns::new(2 * reads_per_owner, reads_per_owner),
             searches: SearchBudget::new(),
             large_records: Turns::new(1, 1),
-            page_turns: PageTurns::within(memory_headroom()),
+            hold_requests: HoldRequests::default(),
+            delivery_hold: DeliveryHold::default(),
+            page_turns: PageTurns::within(MemoryShare::LetterPages.bytes()),
         }
     }
 
@@ -236,7 +227,7 @@ impl RecordService {
             retry_backoff_max: Duration::from_millis(100),
             ..ClusterOptions::default()
         };
-        let count = (memory_limit() / LIMIT_BYTES_PER_CLIENT).min(USER_CLIENTS_MAX);
+        let count = MemoryShare::RestClients.count(CLIENT_BYTES);
         Ok(self.clients.get_or_init(|| UserClients::new(&Cluster::new([address], options), count)))
     }
 
@@ -268,7 +259,7 @@ impl RecordService {
     /// Reserves the memory of a stream for the current client.
     pub fn reserve_stream(&self) -> Result<Charge, Problem> {
         let (owner, class) = current_client();
-        let bytes_max = streams_bytes_max(memory_headroom());
+        let bytes_max = MemoryShare::RestStreams.bytes();
         self.streams.try_charge(&owner, class, STREAM_BYTES, bytes_max).ok_or_else(|| {
             let open = self.streams.read(|shares| shares.held(&owner)) / STREAM_BYTES;
             let detail = format!(
@@ -281,7 +272,7 @@ impl RecordService {
     /// Adds `bytes` for large batches to the memory of a stream. It counts as at most half of the
     /// pool, so that no batch is too large.
     pub fn enlarge_stream(charge: &mut Charge, bytes: usize) -> Result<(), Problem> {
-        let bytes_max = streams_bytes_max(memory_headroom());
+        let bytes_max = MemoryShare::RestStreams.bytes();
         if charge.try_resize(
             current_client().1,
             STREAM_BYTES.saturating_add(bytes).min(bytes_max / 2),
@@ -306,7 +297,7 @@ impl RecordService {
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         pools.add_budget(&self.buffer);
         let streams = self.streams.clone();
-        pools.add("rest_streams", move || streams.usage(streams_bytes_max(memory_headroom())));
+        pools.add("rest_streams", move || streams.usage(MemoryShare::RestStreams.bytes()));
     }
 }
 
@@ -316,11 +307,6 @@ fn connection_options(broker_id: BrokerId) -> ConnectionOptions {
         client_id: format!("{BROKER_CLIENT_IDS}{broker_id}-gateway"),
         ..ConnectionOptions::default()
     }
-}
-
-/// Returns the size of the pool `rest_streams` under a memory limit.
-fn streams_bytes_max(headroom_bytes: usize) -> usize {
-    STREAMS_BYTES_MAX.min(headroom_bytes / 8)
 }
 
 /// Returns the partition at position `seed`, or the first available one after it. If none is
@@ -347,6 +333,7 @@ mod tests {
 
     #[test]
     fn the_number_of_streams_follows_the_memory_limit() {
-        assert_eq!([256 << 20, usize::MAX].map(|bytes| streams_bytes_max(bytes) / STREAM_BYTES), [8, 768]);
+        let streams = |limit| MemoryShare::RestStreams.bytes_at(limit) / STREAM_BYTES;
+        assert_eq!([512 << 20, usize::MAX].map(streams), [4, 768]);
     }
 }

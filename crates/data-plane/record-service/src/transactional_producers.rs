@@ -14,7 +14,7 @@ use kafka_client::{Cluster, ProducerOptions, TransactionError, TransactionOption
 use runtime::budget::{Owner, Turn, Turns};
 use tokio::time::timeout;
 
-use crate::DELIVERY_TIMEOUT;
+use crate::limits::DELIVERY_TIMEOUT;
 
 /// Maximum number of concurrent transactions.
 const PRODUCERS_MAX: usize = 32;

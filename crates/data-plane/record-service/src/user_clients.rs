@@ -10,7 +10,7 @@ use common::pool::Owner;
 use http_api::records::Acks;
 use kafka_client::{Cluster, Producer, ProducerOptions};
 
-use crate::DELIVERY_TIMEOUT;
+use crate::limits::DELIVERY_TIMEOUT;
 
 /// The Kafka clients of a gateway. They share their metadata.
 #[derive(Debug)]

@@ -24,7 +24,7 @@ mod tests;
 mod tier;
 
 pub use cleanup::{cleaner::Cleaner, compaction_pauses::CompactionPauses};
-pub use durability::{clean_mark::MarkedLog, journal_metrics::JournalCollector};
+pub use durability::clean_mark::MarkedLog;
 pub use holds::{CleanupHolds, ExpiredRecords, HoldCoverage};
 pub use maintenance::open_transactions::OpenTransactions;
 pub use manager::Partitions;

@@ -1,22 +1,18 @@
 //! Partition metrics, computed on each request to `/metrics`. The names match those of Kafka's JMX
 //! exporters and kafka_exporter.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use common::{BrokerId, TopicName};
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, gauge::ConstGauge},
-};
 use replica::Replica;
 use runtime::{
-    metrics::encode_gauge,
+    metrics::{Labels, Scrape},
     worst_cases::{self, SERIES_MAX, severity},
 };
 
 use crate::{
     Partitions,
+    durability::journal_metrics,
     partition::{
         Partition, PartitionName,
         idle_replicas::{IdleKind, IdleReplica, SkippedReplicas},
@@ -64,6 +60,26 @@ struct StageCounts {
 }
 
 impl PartitionCollector {
+    pub fn write_metrics(&self, scrape: &mut Scrape) {
+        let mut counts = StageCounts::default();
+        let (visited, skipped) = self.0.select_for_metrics(SERIES_MAX);
+        let partitions: Vec<PartitionMetrics> =
+            visited.iter().filter_map(|it| self.collect(it, &mut it.peek(), &mut counts)).collect();
+        write_sums(scrape, &partitions, &counts, &skipped);
+        write_tiers(scrape, &partitions);
+        let (mut partitions, omitted) =
+            worst_cases::select(partitions, SERIES_MAX, PartitionMetrics::severities);
+        partitions.sort_by(|a, b| a.name.cmp(&b.name));
+        scrape.gauge(
+            "dmq_omitted_replicas",
+            "Replicas that have no series for their log because of the limit",
+            omitted + skipped.count,
+        );
+        write_replicas(scrape, &partitions);
+        journal_metrics::write_metrics(self.0.services(), scrape);
+        self.0.services().integrity.write_metrics(scrape);
+    }
+
     /// Returns what the metrics need to know about a partition that needs no maintenance.
     pub(crate) fn summarize(&self, partition: &Partition, state: &mut PartitionState) -> IdleReplica {
         let metrics = self.collect(partition, state, &mut StageCounts::default());
@@ -127,65 +143,57 @@ impl PartitionCollector {
     }
 }
 
-/// Encodes sums and maximums over all replicas.
-fn encode_sums(
+/// Writes sums and maximums over all replicas.
+fn write_sums(
+    scrape: &mut Scrape,
     partitions: &[PartitionMetrics],
     counts: &StageCounts,
     skipped: &SkippedReplicas,
-    encoder: &mut DescriptorEncoder<'_>,
-) -> fmt::Result {
+) {
     let led = || partitions.iter().filter_map(|it| it.led.as_ref());
-    let count = |is: fn(&LeaderMetrics) -> bool, skipped: usize| {
-        i64::try_from(led().filter(|led| is(led)).count() + skipped).unwrap_or(i64::MAX)
-    };
-    let sums: [(&str, &str, i64); 10] = [
-        (
-            "kafka_server_replicamanager_underminisrpartitioncount",
-            "Partitions led by this broker whose ISR is too small for acks=all",
-            count(|led| led.under_min_isr, skipped.under_min_isr),
-        ),
-        (
-            "kafka_server_replicamanager_atminisrpartitioncount",
-            "Partitions led by this broker whose ISR is just large enough for acks=all",
-            count(|led| led.at_min_isr, skipped.at_min_isr),
-        ),
-        (
-            "kafka_server_replicamanager_partitionswithlatetransactionscount",
-            "Partitions led by this broker with a transaction that has been open for over 20 minutes",
-            count(|led| led.has_late_transaction, 0),
-        ),
-        (
-            "kafka_server_replicafetchermanager_maxlag",
-            "Largest lag of a replica on this broker, in records",
-            partitions.iter().filter_map(|it| it.lag).max().unwrap_or_default(),
-        ),
-        ("dmq_partitions_opening", "Replicas whose log is being opened", counts.opening),
-        ("dmq_partitions_failed", "Replicas whose log cannot be opened", counts.failed),
-        ("dmq_partitions_fenced", "Replicas that reject records because their disk failed", counts.fenced),
-        (
-            "kafka_server_replicamanager_offlinereplicacount",
-            "Replicas whose disk failed. They leave the ISR unless they are its last member",
-            counts.offline,
-        ),
-        (
-            "dmq_log_size_bytes",
-            "Size of all logs in bytes",
-            partitions.iter().map(|it| it.size_bytes).sum::<i64>() + skipped.size_bytes,
-        ),
-        (
-            "dmq_waiting_produces",
-            "Batches that wait for an acknowledgement",
-            led().map(|led| led.waiting).sum(),
-        ),
-    ];
-    for (name, help, value) in sums {
-        let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        ConstGauge::new(value).encode(metric)?;
-    }
-    Ok(())
+    scrape.gauge(
+        "kafka_server_replicamanager_underminisrpartitioncount",
+        "Partitions led by this broker whose ISR is too small for acks=all",
+        led().filter(|led| led.under_min_isr).count() + skipped.under_min_isr,
+    );
+    scrape.gauge(
+        "kafka_server_replicamanager_atminisrpartitioncount",
+        "Partitions led by this broker whose ISR is just large enough for acks=all",
+        led().filter(|led| led.at_min_isr).count() + skipped.at_min_isr,
+    );
+    scrape.gauge(
+        "kafka_server_replicamanager_partitionswithlatetransactionscount",
+        "Partitions led by this broker with a transaction that has been open for over 20 minutes",
+        led().filter(|led| led.has_late_transaction).count(),
+    );
+    scrape.gauge(
+        "kafka_server_replicafetchermanager_maxlag",
+        "Largest lag of a replica on this broker, in records",
+        partitions.iter().filter_map(|it| it.lag).max().unwrap_or_default(),
+    );
+    scrape.gauge("dmq_partitions_opening", "Replicas whose log is being opened", counts.opening);
+    scrape.gauge("dmq_partitions_failed", "Replicas whose log cannot be opened", counts.failed);
+    scrape.gauge(
+        "dmq_partitions_fenced",
+        "Replicas that reject records because their disk failed",
+        counts.fenced,
+    );
+    scrape.gauge(
+        "kafka_server_replicamanager_offlinereplicacount",
+        "Replicas whose disk failed. They leave the ISR unless they are its last member",
+        counts.offline,
+    );
+    scrape.gauge(
+        "dmq_log_size_bytes",
+        "Size of all logs in bytes",
+        partitions.iter().map(|it| it.size_bytes).sum::<i64>() + skipped.size_bytes,
+    );
+    scrape.gauge(
+        "dmq_waiting_produces",
+        "Batches that wait for an acknowledgement",
+        led().map(|led| led.waiting).sum::<i64>(),
+    );
 }
-
-type Labels = [(&'static str, String); 2];
 
 impl PartitionMetrics {
     fn largest_lag(&self) -> i64 {
@@ -200,77 +208,54 @@ impl PartitionMetrics {
     }
 
     fn labels(&self) -> Labels {
-        [("topic", self.name.topic.to_string()), ("partition", self.name.partition.to_string())]
+        vec![("topic", self.name.topic.to_string()), ("partition", self.name.partition.to_string())]
     }
 }
 
-/// Encodes one series for each replica. Some metrics are exposed only by the leader of the
-/// partition.
-fn encode_each(
-    partitions: &[(Labels, PartitionMetrics)],
-    encoder: &mut DescriptorEncoder<'_>,
-) -> fmt::Result {
-    let each: [(&str, &str, Metric); 7] = [
-        (
-            "kafka_server_fetcherlagmetrics_consumerlag",
-            "Lag of a replica on this broker, in committed records",
-            |it| it.lag,
-        ),
-        ("kafka_log_log_size", "Size of a log in bytes", |it| Some(it.size_bytes)),
-        (
-            "kafka_topic_partition_oldest_offset",
-            "First offset of a partition; reported by its leader",
-            |it| it.led.as_ref().map(|_| it.log_start),
-        ),
-        (
-            "kafka_topic_partition_current_offset",
-            "High watermark of a partition; reported by its leader",
-            |it| it.led.as_ref().map(|led| led.high_watermark),
-        ),
-        (
-            "kafka_cluster_partition_underminisr",
-            "1 if the ISR is too small for acks=all; reported by the leader",
-            |it| it.led.as_ref().map(|led| led.under_min_isr.into()),
-        ),
-        (
-            "kafka_cluster_partition_atminisr",
-            "1 if the ISR is just large enough for acks=all; reported by the leader",
-            |it| it.led.as_ref().map(|led| led.at_min_isr.into()),
-        ),
-        (
-            "dmq_partition_oldest_transaction_seconds",
-            "Age of the oldest open transaction, or 0; reported by the leader",
-            |it| it.led.as_ref().map(|led| led.transaction_seconds),
-        ),
-    ];
-    for (name, help, metric) in each {
-        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (labels, it) in partitions {
-            let Some(value) = metric(it) else { continue };
-            ConstGauge::new(value).encode(family.encode_family(labels)?)?;
-        }
+fn write_replicas(scrape: &mut Scrape, partitions: &[PartitionMetrics]) {
+    let mut each = scrape.each(partitions, PartitionMetrics::labels);
+    each.gauge(
+        "kafka_server_fetcherlagmetrics_consumerlag",
+        "Lag of a replica on this broker, in committed records",
+        |it| it.lag,
+    );
+    each.gauge("kafka_log_log_size", "Size of a log in bytes", |it| it.size_bytes);
+    each.gauge(
+        "kafka_topic_partition_oldest_offset",
+        "First offset of a partition; reported by its leader",
+        |it| it.led.as_ref().map(|_| it.log_start),
+    );
+    each.gauge(
+        "kafka_topic_partition_current_offset",
+        "High watermark of a partition; reported by its leader",
+        |it| it.led.as_ref().map(|led| led.high_watermark),
+    );
+    each.gauge(
+        "kafka_cluster_partition_underminisr",
+        "1 if the ISR is too small for acks=all; reported by the leader",
+        |it| it.led.as_ref().map(|led| led.under_min_isr),
+    );
+    each.gauge(
+        "kafka_cluster_partition_atminisr",
+        "1 if the ISR is just large enough for acks=all; reported by the leader",
+        |it| it.led.as_ref().map(|led| led.at_min_isr),
+    );
+    each.gauge(
+        "dmq_partition_oldest_transaction_seconds",
+        "Age of the oldest open transaction, or 0; reported by the leader",
+        |it| it.led.as_ref().map(|led| led.transaction_seconds),
+    );
+    let mut followers = Vec::new();
+    for it in partitions {
+        followers.extend(it.led.iter().flat_map(|led| &led.lags).map(|&(id, lag)| (it, id, lag)));
     }
-    Ok(())
+    let mut each =
+        scrape.each(&followers, |(it, id, _)| [it.labels(), vec![("replica", id.to_string())]].concat());
+    each.gauge("dmq_replica_lag", "Lag of a follower in records; reported by the leader", |(_, _, lag)| *lag);
 }
 
-/// Encodes the lag of each follower, which its leader reports.
-fn encode_lags(partitions: &[(Labels, PartitionMetrics)], mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-    let help = "Lag of a follower in records; reported by the leader";
-    let mut family = encoder.encode_descriptor("dmq_replica_lag", help, None, MetricType::Gauge)?;
-    for ([topic, partition], it) in partitions {
-        for (follower, lag) in it.led.iter().flat_map(|led| &led.lags) {
-            let labels = [topic.clone(), partition.clone(), ("replica", follower.to_string())];
-            ConstGauge::new(*lag).encode(family.encode_family(&labels)?)?;
-        }
-    }
-    Ok(())
-}
-
-/// The name, the description and the value of a metric for tiered topics.
-type TierMetric = (&'static str, &'static str, fn(&TierSize) -> u64);
-
-/// Encodes the sizes of tiered topics. Each leader reports its own partitions.
-fn encode_tiers(partitions: &[PartitionMetrics], encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+/// Writes the sizes of tiered topics. Each leader reports its own partitions.
+fn write_tiers(scrape: &mut Scrape, partitions: &[PartitionMetrics]) {
     let mut topics: BTreeMap<&TopicName, TierSize> = BTreeMap::new();
     for it in partitions {
         let Some(size) = it.tier else { continue };
@@ -279,54 +264,33 @@ fn encode_tiers(partitions: &[PartitionMetrics], encoder: &mut DescriptorEncoder
         sum.waiting_bytes = sum.waiting_bytes.saturating_add(size.waiting_bytes);
     }
     let total = |bytes: fn(&TierSize) -> u64| topics.values().map(bytes).fold(0, u64::saturating_add);
-    let help = "Size of the records in object storage, for all partitions that this broker leads";
-    encode_gauge(encoder, "dmq_tier_size_bytes", help, total(|size| size.copied_bytes))?;
-    let help = "Size of the segments that wait for object storage, for all partitions that this broker leads";
-    encode_gauge(encoder, "dmq_tier_copy_lag_bytes", help, total(|size| size.waiting_bytes))?;
+    scrape.gauge(
+        "dmq_tier_size_bytes",
+        "Size of the records in object storage, for all partitions that this broker leads",
+        total(|size| size.copied_bytes),
+    );
+    scrape.gauge(
+        "dmq_tier_copy_lag_bytes",
+        "Size of the segments that wait for object storage, for all partitions that this broker leads",
+        total(|size| size.waiting_bytes),
+    );
     let (topics, omitted) = worst_cases::select(topics, SERIES_MAX, |(_, size)| {
         [size.waiting_bytes, size.copied_bytes].map(severity)
     });
-    let help = "Tiered topics that have no series because of the limit";
-    encode_gauge(encoder, "dmq_omitted_tiered_topics", help, omitted)?;
-    let sizes: [TierMetric; 2] = [
-        (
-            "kafka_server_brokertopicmetrics_remotelogsizebytes",
-            "Size of the records in object storage, by topic; reported by the leaders",
-            |size| size.copied_bytes,
-        ),
-        (
-            "kafka_server_brokertopicmetrics_remotecopylagbytes",
-            "Size of the segments that are not in object storage yet, by topic; reported by the leaders",
-            |size| size.waiting_bytes,
-        ),
-    ];
-    for (name, help, bytes) in sizes {
-        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (topic, size) in &topics {
-            ConstGauge::new(bytes(size)).encode(family.encode_family(&[("topic", topic.as_str())])?)?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns a metric of one partition, if the partition has it.
-type Metric = fn(&PartitionMetrics) -> Option<i64>;
-
-impl Collector for PartitionCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut counts = StageCounts::default();
-        let (visited, skipped) = self.0.select_for_metrics(SERIES_MAX);
-        let partitions: Vec<PartitionMetrics> =
-            visited.iter().filter_map(|it| self.collect(it, &mut it.peek(), &mut counts)).collect();
-        encode_sums(&partitions, &counts, &skipped, &mut encoder)?;
-        encode_tiers(&partitions, &mut encoder)?;
-        let (mut partitions, omitted) =
-            worst_cases::select(partitions, SERIES_MAX, PartitionMetrics::severities);
-        partitions.sort_by(|a, b| a.name.cmp(&b.name));
-        let help = "Replicas that have no series for their log because of the limit";
-        encode_gauge(&mut encoder, "dmq_omitted_replicas", help, omitted + skipped.count)?;
-        let partitions: Vec<_> = partitions.into_iter().map(|it| (it.labels(), it)).collect();
-        encode_each(&partitions, &mut encoder)?;
-        encode_lags(&partitions, encoder)
-    }
+    scrape.gauge(
+        "dmq_omitted_tiered_topics",
+        "Tiered topics that have no series because of the limit",
+        omitted,
+    );
+    let mut each = scrape.each(&topics, |(topic, _)| vec![("topic", topic.to_string())]);
+    each.gauge(
+        "kafka_server_brokertopicmetrics_remotelogsizebytes",
+        "Size of the records in object storage, by topic; reported by the leaders",
+        |(_, size)| size.copied_bytes,
+    );
+    each.gauge(
+        "kafka_server_brokertopicmetrics_remotecopylagbytes",
+        "Size of the segments that are not in object storage yet, by topic; reported by the leaders",
+        |(_, size)| size.waiting_bytes,
+    );
 }

@@ -5,29 +5,14 @@ use std::sync::Arc;
 use auth::ClientSession;
 use axum::{Extension, Json, extract::State};
 use http_api::{
-    ErrorCode, Problem,
+    ErrorCode,
     audit::{AppendAuditRequest, AppendAuditResponse},
 };
 use http_server::{JsonBody, ProblemResponse};
 
 use super::context::Context;
 
-/// Append entries to the audit log
-///
-/// Only nodes can send entries, and only to the broker that leads the log.
-#[utoipa::path(
-    post,
-    path = http_api::paths::AUDIT,
-    tag = "storage",
-    operation_id = "appendAudit",
-    request_body = AppendAuditRequest,
-    responses(
-        (status = 200, description = "The entries are in the log", body = AppendAuditResponse),
-        (status = 400, description = "Invalid request", body = Problem, content_type = "application/problem+json"),
-        (status = 403, description = "The sender is not a node", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "Another broker leads the log, or it is not available", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `APPEND_AUDIT`.
 pub(super) async fn append(
     State(context): State<Arc<Context>>,
     Extension(session): Extension<Arc<ClientSession>>,

@@ -1,27 +1,22 @@
 //! The state that all handlers of the REST API share.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use auth::{Authorizer, QuotaLimiter};
 use common::{BrokerId, ClusterId, DirectoryId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
+use futures_util::future::BoxFuture;
+use group_service::GroupService;
+use http_api::Check;
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage, startup_sync::StartupSync};
 use queues::QueueService;
-use record_service::{ClientActivity, RecordService};
+use record_service::{ClientActivity, RecordService, holds::HoldSource};
 use replica_manager::{Partitions, directories::DirectoryMonitor};
-use runtime::{
-    Tasks,
-    budget::{Budget, LongWork},
-    metrics::Metrics,
-};
+use runtime::budget::{Budget, LongWork};
 use schemas::{SchemaCache, SchemaService};
 use shares::ShareManager;
 
-use super::{
-    groups::{ListLimits, ReportedGroups, WaitQueues, WorkerTable},
-    kv::KvGateway,
-    metrics::GatewayMetrics,
-};
+use super::{kv_gateway::KvGateway, metrics::RequestMetrics};
 
 /// The state of the broker and the services that the handlers use.
 #[derive(Debug)]
@@ -51,10 +46,10 @@ pub struct Context {
     pub long_work: Arc<LongWork>,
     /// Builds large responses to workers.
     pub job_responses: LongWork,
-    pub metrics: Metrics,
+    pub monitor: Box<dyn Monitor>,
     /// The groups that this broker coordinates.
     pub groups: Groups,
-    pub group_lists: ListLimits,
+    pub group_service: Arc<GroupService>,
     /// The transactions that this broker coordinates.
     pub transactions: Transactions,
     /// The job queues that this broker owns.
@@ -62,20 +57,24 @@ pub struct Context {
     /// The schema registry, if this broker owns it.
     pub schemas: Arc<SchemaService>,
     pub schema_cache: Arc<SchemaCache>,
-    /// Metrics of the REST API.
-    pub gateway_metrics: GatewayMetrics,
+    pub request_metrics: RequestMetrics,
     /// Writes and reads records.
     pub records: Arc<RecordService>,
+    pub hold_sources: Vec<Arc<dyn HoldSource>>,
     /// Forwards requests to the key-value store.
     pub kv: KvGateway,
     /// The audit log, if this broker leads it.
     pub audit: AuditLog,
-    /// Spawns the tasks that release leases after a client disconnects.
-    pub tasks: Tasks,
-    /// Group polls that are waiting for records on this broker.
-    pub wait_queues: WaitQueues,
-    /// Groups whose polls were reported to their coordinators.
-    pub reported_groups: ReportedGroups,
-    /// The recent polls and acknowledgements in the partitions that this broker leads.
-    pub group_workers: WorkerTable,
+}
+
+/// Reports on the whole broker, including the parts above this crate.
+pub trait Monitor: Debug + Send + Sync {
+    /// Runs the checks of `/readyz`.
+    fn checks<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<Check>>;
+
+    /// Updates the metrics that depend on other brokers.
+    fn refresh<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, ()>;
+
+    /// Returns the text of `/metrics`.
+    fn metrics<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, String>;
 }

@@ -3,31 +3,18 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State};
-use http_api::{
-    holds::{HoldQuery, HoldReport},
-    paths,
-};
+use http_api::holds::{HoldQuery, HoldReport};
 use http_server::QueryParams;
 
 use crate::context::Context;
 
-/// List the records that retention and compaction must keep
-///
-/// The response covers the share groups and delay topics whose state is on this broker.
-#[utoipa::path(
-    get,
-    path = paths::STORAGE_HOLDS,
-    tag = "storage",
-    operation_id = "listHolds",
-    params(HoldQuery),
-    responses((status = 200, body = HoldReport)),
-)]
+/// Handles `LIST_HOLDS`.
 pub(super) async fn report(
     State(context): State<Arc<Context>>,
     QueryParams(query): QueryParams<HoldQuery>,
 ) -> Json<HoldReport> {
     if query.collect {
-        context.jobs.hold_requests.collect().await;
+        context.records.hold_requests.collect().await;
     }
-    Json(queues::holds::local_report(&context.jobs).await)
+    Json(record_service::holds::local_report(&context.hold_sources).await)
 }

@@ -1,4 +1,4 @@
-//! Metrics of the REST API: request durations, consumer groups and job queues.
+//! Measures the durations of REST requests.
 
 use std::{
     borrow::Cow,
@@ -10,18 +10,9 @@ use axum::{
     response::Response,
 };
 use futures_util::{TryFutureExt as _, future::BoxFuture};
-use prometheus_client::{
-    metrics::{family::Family, gauge::Gauge, histogram::Histogram},
-    registry::{Registry, Unit},
-};
+use runtime::metrics::{Family, Histogram, Scrape};
 use tokio::time::Instant;
 use tower::{Layer, Service};
-
-use super::{
-    groups::{GroupMetrics, WaitQueues},
-    jobs::JobMetrics,
-    schemas::SchemaMetrics,
-};
 
 /// Histogram bucket bounds for request durations, in seconds. They range from a metadata read to a
 /// long poll.
@@ -40,49 +31,9 @@ const OTHER: &str = "other";
 
 type Labels = [(&'static str, Cow<'static, str>); 3];
 
-/// All metrics of this crate. Clones share their values.
-#[derive(Debug, Clone, Default)]
-pub struct GatewayMetrics {
-    /// Durations of requests.
-    pub(super) requests: RequestMetrics,
-    /// Groups that this broker coordinates.
-    pub(super) groups: GroupMetrics,
-    /// Job queues on this broker.
-    pub(super) jobs: JobMetrics,
-    pub(super) schemas: SchemaMetrics,
-    /// Group polls that are waiting for records on this broker.
-    polls_waiting: Gauge,
-    /// The free space and the size of the disks at the last scrape, in bytes.
-    pub(super) disk_free: Gauge,
-    pub(super) disk_size: Gauge,
-}
-
-impl GatewayMetrics {
-    pub fn register(&self, registry: &mut Registry) {
-        self.requests.register(registry);
-        self.groups.register(registry);
-        self.jobs.register(registry);
-        self.schemas.register(registry);
-        let help = "Free space on the disks of all data directories";
-        registry.register("dmq_disk_free_bytes", help, self.disk_free.clone());
-        let help = "Size of the disks of all data directories";
-        registry.register("dmq_disk_size_bytes", help, self.disk_size.clone());
-        registry.register(
-            "dmq_group_polls_waiting",
-            "Polls of share groups over REST that wait for records; reported by the broker that received them",
-            self.polls_waiting.clone(),
-        );
-    }
-
-    /// Creates the wait queues whose polls are counted here.
-    pub fn wait_queues(&self) -> WaitQueues {
-        WaitQueues::new(self.polls_waiting.clone())
-    }
-}
-
 /// Durations of requests. Clones share their values.
 #[derive(Debug, Clone)]
-pub(super) struct RequestMetrics {
+pub struct RequestMetrics {
     requests: Family<Labels, Histogram>,
 }
 
@@ -93,12 +44,11 @@ impl Default for RequestMetrics {
 }
 
 impl RequestMetrics {
-    fn register(&self, registry: &mut Registry) {
-        registry.register_with_unit(
-            "dmq_http_request_duration",
-            "Time from a REST request to the head of its response, by path and status class",
-            Unit::Seconds,
-            self.requests.clone(),
+    pub fn write_metrics(&self, scrape: &mut Scrape) {
+        scrape.durations(
+            "dmq_http_request_duration_seconds",
+            "Time from a REST request to the head of its response, by path and status class.",
+            &self.requests,
         );
     }
 }
@@ -114,7 +64,7 @@ impl<S> Layer<S> for RequestMetrics {
 /// Measures the duration of each request. A middleware function of axum would clone all inner
 /// layers for each one.
 #[derive(Clone)]
-pub(super) struct MeasuredService<S> {
+pub struct MeasuredService<S> {
     inner: S,
     metrics: RequestMetrics,
 }

@@ -15,13 +15,13 @@ use auth::{
     quotas::{BROKER_CLIENT_IDS, exhausted},
 };
 use axum::{
-    extract::{MatchedPath, Request, State},
-    http::{HeaderValue, Method, header},
+    extract::{Request, State},
+    http::{HeaderValue, header},
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
-use http_api::{headers, paths, schemas::paths::is_registry_path};
-use http_server::{ProblemResponse, kv_quota_keys, run_within_quotas};
+use http_api::{headers, route::Work};
+use http_server::{ProblemResponse, route_of, run_within_quotas};
 use runtime::{
     budget::Class,
     connections::{begin_rating, current_client},
@@ -29,62 +29,20 @@ use runtime::{
 
 use super::context::Context;
 
-/// Returns the quotas that apply to a route.
-fn quota_keys(path: &str, method: &Method) -> &'static [QuotaKey] {
-    match path {
-        // The responses contain the bodies of the jobs.
-        paths::JOBS | paths::JOB if method.is_safe() => {
-            &[QuotaKey::RequestPercentage, QuotaKey::ConsumerByteRate]
-        }
-        paths::RECORDS | paths::TRANSACTIONS | paths::JOBS | paths::JOB => {
-            &[QuotaKey::RequestPercentage, QuotaKey::ProducerByteRate]
-        }
-        paths::PARTITION_RECORDS
-        | paths::STREAM
-        | paths::GROUP_POLL
-        | paths::GROUP_PARTITIONS
-        | paths::GROUP_DEAD
-        | paths::TAKE_JOBS
-        | paths::JOB_BODY => &[QuotaKey::RequestPercentage, QuotaKey::ConsumerByteRate],
-        paths::CONNECTIONS
-        | paths::RECORD_TRACE
-        | paths::WRITERS
-        | paths::GROUPS
-        | paths::GROUP
-        | paths::GROUP_OFFSETS
-        | paths::GROUP_ACK
-        | paths::GROUP_FINISHED
-        | paths::GROUP_REDRIVE
-        | paths::SHARE_STATES
-        | paths::QUEUES
-        | paths::QUEUE
-        | paths::ACK_JOBS
-        | paths::FAIL_JOBS
-        | paths::REDRIVE_JOBS
-        | paths::SCHEDULES
-        | paths::SCHEDULE => &[QuotaKey::RequestPercentage],
-        // A producer that has exhausted its byte rate must still get its schemas.
-        _ if !path.is_empty() && is_registry_path(path) => &[QuotaKey::RequestPercentage],
-        _ => kv_quota_keys(path, method),
-    }
-}
-
 /// A middleware that limits clients to their quotas.
 pub(super) async fn limit(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
-    let path = request.extensions().get::<MatchedPath>().cloned();
-    let path = path.as_ref().map_or("", MatchedPath::as_str);
-    let keys = quota_keys(path, request.method());
-    let Some(client) = Client::of(context, &request).filter(|_| !keys.is_empty()) else {
+    let route = route_of(request.extensions()).filter(|route| !route.cost.quotas.is_empty());
+    let Some((route, client)) = route.zip(Client::of(context, &request)) else {
         return next.run(request).await;
     };
     // A client that reconnects to renew its session must not lose its locks.
-    if path != paths::KV_SESSION
+    if route.cost.work != Work::KeepAlive
         && let Err(wait) = client.connect()
     {
         let problem = ProblemResponse::from(exhausted(QuotaKey::ConnectionCreationRate, wait));
         return ([(header::CONNECTION, HeaderValue::from_static("close"))], problem).into_response();
     }
-    run_within_quotas(path, keys, move |key, units| client.charge(key, units), request, next).await
+    run_within_quotas(route, move |key, units| client.charge(key, units), request, next).await
 }
 
 /// The client whose quota is charged for a request.

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use data_dirs::refusal_file;
-use http_api::{ErrorCode, Problem, paths, storage::StoredLogList};
+use http_api::{ErrorCode, storage::StoredLogList};
 use http_server::ProblemResponse;
 use metadata_cache::image_file::StoredImage;
 use replica_manager::directories::{StoredLogs, stored_logs};
@@ -18,19 +18,7 @@ use runtime::blocking;
 
 use super::context::Context;
 
-/// List the logs on this broker's disk
-///
-/// If the broker has not received any metadata since it started, this can take minutes.
-#[utoipa::path(
-    get,
-    path = paths::STORAGE_LOGS,
-    tag = "storage",
-    operation_id = "storedLogs",
-    responses(
-        (status = 200, description = "The logs", body = StoredLogList),
-        (status = 503, description = "The disk cannot be read", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `STORED_LOGS`.
 pub(super) async fn logs(
     State(context): State<Arc<Context>>,
 ) -> Result<Json<StoredLogList>, ProblemResponse> {
@@ -67,20 +55,7 @@ pub(super) async fn logs(
     }))
 }
 
-/// Get this broker's copy of the metadata
-///
-/// Returns the same records as a Raft snapshot, including the keys derived from passwords. If
-/// the broker has not received any metadata since it started, it returns the copy on its disk.
-#[utoipa::path(
-    get,
-    path = paths::STORAGE_SNAPSHOT,
-    tag = "storage",
-    operation_id = "storedSnapshot",
-    responses(
-        (status = 200, description = "The records", body = Vec<serde_json::Value>),
-        (status = 503, description = "The broker has no readable copy", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `STORED_SNAPSHOT`.
 pub(super) async fn snapshot(State(context): State<Arc<Context>>) -> Result<Response, ProblemResponse> {
     let json = blocking::run(move || match context.image.snapshot() {
         Some((state, _)) => Ok(serde_json::to_vec(&state.records().collect::<Vec<_>>())?),

@@ -16,15 +16,7 @@ use runtime::{blocking, clock};
 
 use super::context::Context;
 
-/// Get the state of this broker and its replicas
-#[utoipa::path(
-    get,
-    path = http_api::paths::STORAGE_STATUS,
-    tag = "storage",
-    operation_id = "storageStatus",
-    params(StatusQuery),
-    responses((status = 200, description = "The state of this broker", body = StorageStatus)),
-)]
+/// Handles `STORAGE_STATUS`.
 pub(super) async fn status(
     State(context): State<Arc<Context>>,
     QueryParams(query): QueryParams<StatusQuery>,
@@ -64,14 +56,7 @@ pub(super) async fn status(
     })
 }
 
-/// Get the settings that this broker was started with
-#[utoipa::path(
-    get,
-    path = http_api::paths::STORAGE_SETTINGS,
-    tag = "storage",
-    operation_id = "startupSettings",
-    responses((status = 200, description = "The start options of this broker", body = StartupSettings)),
-)]
+/// Handles `STARTUP_SETTINGS`.
 pub(super) async fn startup_settings(State(context): State<Arc<Context>>) -> Json<StartupSettings> {
     let configs = context.partitions.services().config().startup().values().clone();
     Json(StartupSettings { broker_id: context.broker_id, configs })

@@ -5,7 +5,7 @@ use kafka_wire::ErrorCode;
 use share::{AcknowledgeError, AcknowledgeKind, AcknowledgedRange, Owner};
 use tokio::sync::oneshot;
 
-use super::{GroupPartition, ShareReader, group_partition::StoreResult};
+use crate::{GroupPartition, ShareReader, group_partition::StoreResult};
 
 /// An acknowledgement batch in a request: the first offset, the last offset, and the
 /// acknowledgement types.

@@ -11,7 +11,6 @@ use std::{
 };
 
 use common::{BackOff, LeaderEpoch, Offset, pool::Charge};
-use coordinator_runtime::ShareStateClient;
 use kafka_wire::ErrorCode;
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica::Isolation;
@@ -26,7 +25,8 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{
+use crate::{
+    ShareStateClient,
     dead_letters::{DeadLetterTopics, OwnerRules},
     leader_data::LeaderData,
     memory::{SharePool, ShareReader},

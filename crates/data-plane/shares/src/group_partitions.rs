@@ -18,7 +18,7 @@ use share::{InitializeState, Owner, ReadState, ShareState, StateKey, WriteState}
 use tokio::sync::OnceCell;
 use uuid::Uuid;
 
-use super::{
+use crate::{
     dead_letters,
     group_partition::{GroupPartition, RunningPartition, STATE_BYTES, ShareServices},
     memory::{NO_MEMORY, ShareReader},

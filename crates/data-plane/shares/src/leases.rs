@@ -14,10 +14,10 @@ use share::{
 };
 use uuid::Uuid;
 
-use super::{
-    AcquireOptions, GroupPartition, MissingStart, PendingAcknowledgement, RecordWaiter, ShareReader,
+use crate::{
+    AcquireOptions, GroupPartition, MissingStart, PendingAcknowledgement, RecordWaiter, ShareManager,
+    ShareReader,
 };
-use crate::ShareManager;
 
 /// The maximum size of the batches for one lease, in bytes. A single larger batch is still read.
 const BATCH_BYTES_MAX: usize = 1 << 20;

@@ -5,7 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use coordinator_runtime::{Groups, ShareGroupStates, ShareStateClient};
+use common::pool::Charge;
+use coordinator_runtime::Groups;
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica_manager::{Partition, Partitions};
 use runtime::{
@@ -13,9 +14,8 @@ use runtime::{
     budget::{Budget, Class, PoolCollector},
 };
 
-use super::{
-    GroupPartitions, MissingStart, ShareReader, ShareServices,
-    dead_letters::start_dead_letter_recovery,
+use crate::{
+    GroupPartitions, MissingStart, ShareGroupStates, ShareReader, ShareServices, ShareStateClient,
     memory::SharePool,
     sessions::{SessionKey, ShareSessions},
 };
@@ -70,7 +70,10 @@ impl ShareManager {
 
     /// Starts to write pending dead letters, and to delete unused groups and states.
     pub fn start(self: &Arc<Self>, tasks: &Tasks) {
-        start_dead_letter_recovery(tasks, self);
+        let manager = Arc::clone(self);
+        tasks.spawn(TaskKind::Background, "share.dead_letters", move |stop| async move {
+            let _ = stop.or(manager.recover_dead_letters()).await;
+        });
         let manager = Arc::clone(self);
         tasks.spawn(TaskKind::Background, "groups.expiry", move |stop| async move {
             let work =
@@ -83,6 +86,11 @@ impl ShareManager {
         self.share_states.report_pools(pools);
         self.partitions.services.memory.report("share_partitions", pools);
         self.sessions.memory.report("share_sessions", pools);
+    }
+
+    /// Charges a poll over REST while it waits for records. `None` if the reader has no room.
+    pub fn charge_waiting_poll(&self, reader: &ShareReader, bytes: usize) -> Option<Charge> {
+        self.sessions.memory.try_charge(reader, bytes)
     }
 
     /// Returns the identity of a new connection.

@@ -5,15 +5,7 @@ use std::sync::Arc;
 use access::WorkOwner;
 use common::pool::{Charge, Class, Owner, Pool};
 use kafka_wire::ErrorCode;
-use runtime::budget::{PoolCollector, memory_headroom};
-
-use crate::ShareManager;
-
-/// The size of the pool for the states of partitions, unless the cgroup has little memory.
-const PARTITIONS_BYTES_MAX: usize = 512 << 20;
-
-/// The size of the pool for sessions and waiting polls, unless the cgroup has little memory.
-const SESSIONS_BYTES_MAX: usize = 128 << 20;
+use runtime::{budget::PoolCollector, memory::MemoryShare};
 
 /// The error of a partition whose state does not fit into the reader's share. Clients retry.
 pub const NO_MEMORY: ErrorCode = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
@@ -57,11 +49,11 @@ impl SharePool {
     }
 
     pub(crate) fn for_partitions() -> Self {
-        Self::new(PARTITIONS_BYTES_MAX.min(memory_headroom() / 16))
+        Self::new(MemoryShare::SharePartitions.bytes())
     }
 
     pub(crate) fn for_sessions() -> Self {
-        Self::new(SESSIONS_BYTES_MAX.min(memory_headroom() / 32))
+        Self::new(MemoryShare::ShareSessions.bytes())
     }
 
     /// Returns how many more bytes a reader can get.
@@ -81,12 +73,5 @@ impl SharePool {
     pub(crate) fn report(&self, name: &'static str, pools: &mut PoolCollector) {
         let Self { pool, max_bytes } = self.clone();
         pools.add(name, move || pool.usage(max_bytes));
-    }
-}
-
-impl ShareManager {
-    /// Charges a poll over REST while it waits for records. `None` if the reader has no room.
-    pub fn charge_waiting_poll(&self, reader: &ShareReader, bytes: usize) -> Option<Charge> {
-        self.sessions.memory.try_charge(reader, bytes)
     }
 }

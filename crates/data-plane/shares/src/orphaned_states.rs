@@ -16,8 +16,7 @@ use settings::TopicConfig;
 use share::StateKey;
 use tokio::time::{Instant, sleep};
 
-use super::leader_data::LeaderData;
-use crate::ShareManager;
+use crate::{ShareManager, leader_data::LeaderData};
 
 /// The time between two searches.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);

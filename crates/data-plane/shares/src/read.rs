@@ -15,7 +15,7 @@ use runtime::{
 };
 use share::{AcquiredRange, Acquisition, Owner, ReadBatch, ShareConfig};
 
-use super::{GroupPartition, ShareReader};
+use crate::{GroupPartition, ShareReader};
 
 /// The maximum number of reads in one call. Several can be needed, because a read may return only
 /// batches that are invisible to consumers.

@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{ShareReader, memory::SharePool};
+use crate::{ShareReader, memory::SharePool};
 
 /// The epochs that a request sends to open a session and to close one.
 pub const OPEN: i32 = 0;

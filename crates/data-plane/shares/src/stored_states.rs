@@ -17,11 +17,10 @@ use replica_manager::TopicRef;
 use share::{InitializeState, ReadState, ShareState, StateKey, StateSummary};
 use tokio::time::{Instant, sleep_until};
 
-use super::{
-    dead_letters,
+use crate::{
+    ShareManager, dead_letters,
     group_partition::{BACK_OFF, is_owner_changing},
 };
-use crate::ShareManager;
 
 /// Number of states that are deleted at the same time.
 const CONCURRENT_DELETIONS: usize = 32;

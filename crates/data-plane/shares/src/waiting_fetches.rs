@@ -9,15 +9,12 @@
 //! 3. When a state ends, all its fetches are woken, because its successor does not know them.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::VecDeque,
     sync::{Arc, Weak},
 };
 
-use common::TopicId;
 use replica::Isolation;
 use tokio::sync::Notify;
-
-use super::GroupPartition;
 
 /// The fetches that are waiting for records from one partition, oldest first.
 #[derive(Debug, Default)]
@@ -37,14 +34,14 @@ impl WaitingFetches {
     }
 
     /// Appends a fetch, unless it is already waiting.
-    fn add(&mut self, news: &Arc<Notify>, isolation: Isolation) {
+    pub(crate) fn add(&mut self, news: &Arc<Notify>, isolation: Isolation) {
         self.fetches.retain(|known| known.news.strong_count() > 0);
         if !self.fetches.iter().any(|known| known.is(news)) {
             self.fetches.push_back(WaitingFetch { news: Arc::downgrade(news), isolation });
         }
     }
 
-    fn remove(&mut self, news: &Arc<Notify>) {
+    pub(crate) fn remove(&mut self, news: &Arc<Notify>) {
         self.fetches.retain(|known| !known.is(news));
     }
 
@@ -72,58 +69,6 @@ impl WaitingFetch {
     fn is(&self, news: &Arc<Notify>) -> bool {
         std::ptr::eq(self.news.as_ptr(), Arc::as_ptr(news))
     }
-}
-
-/// A fetch that waits for records from several partitions. When it ends, for example because its
-/// client disconnects, the next fetch of each partition can continue.
-#[derive(Debug, Default)]
-pub struct RecordWaiter {
-    news: Arc<Notify>,
-    partitions: BTreeMap<(TopicId, i32), Arc<GroupPartition>>,
-}
-
-impl RecordWaiter {
-    /// Registers for one notification from a partition. Call it before each read, so that no record
-    /// is missed.
-    pub fn add(&mut self, partition: &Arc<GroupPartition>, isolation: Isolation) {
-        {
-            let mut state = partition.lock();
-            state.fetches.add(&self.news, isolation);
-            if state.has_ended() {
-                // The next read finds the new state.
-                state.fetches.wake_all();
-            }
-        }
-        let key = (partition.key.topic_id, partition.key.partition);
-        // After a reset, this replaces the former state, which no longer sends notifications.
-        self.partitions.insert(key, Arc::clone(partition));
-    }
-
-    /// Stops waiting for a partition.
-    pub fn remove(&mut self, topic_id: TopicId, partition: i32) {
-        if let Some(partition) = self.partitions.remove(&(topic_id, partition)) {
-            leave(&partition, &self.news);
-        }
-    }
-
-    /// Completes when one of the partitions may have records.
-    pub async fn notified(&self) {
-        self.news.notified().await;
-    }
-}
-
-impl Drop for RecordWaiter {
-    fn drop(&mut self) {
-        for partition in self.partitions.values() {
-            leave(partition, &self.news);
-        }
-    }
-}
-
-/// Removes a fetch. If it was notified and has not taken all records, the next one is notified.
-fn leave(partition: &GroupPartition, news: &Arc<Notify>) {
-    partition.lock().fetches.remove(news);
-    partition.wake_fetch();
 }
 
 #[cfg(test)]

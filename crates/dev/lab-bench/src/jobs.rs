@@ -19,8 +19,8 @@ use common::BrokerId;
 use drill::{DEADLINE, DrillCluster, DrillError, progress};
 use hdrhistogram::Histogram;
 use http_api::{
-    paths,
     queues::{AckJobsRequest, AckJobsResponse, PutQueueRequest, TakeRequest},
+    routes,
 };
 use local_cluster::wait_for;
 use metadata_client::{MetadataClient, api};
@@ -251,18 +251,19 @@ impl JobClient {
     }
 
     async fn enqueue(&mut self, jobs: &str) -> Result<(), DrillError> {
-        self.post::<IgnoredAny>(&paths::jobs(&self.queue), jobs).await.map(drop)
+        self.post::<IgnoredAny>(&routes::ENQUEUE_JOBS.path_with(&[&self.queue]), jobs).await.map(drop)
     }
 
     async fn take<B: DeserializeOwned>(&mut self, max_jobs: usize) -> Result<TakenJobs<B>, DrillError> {
         let request = TakeRequest { max_jobs, max_wait_ms: 500, ..TakeRequest::default() };
-        self.post(&paths::take_jobs(&self.queue), &json(&request)).await
+        self.post(&routes::TAKE_JOBS.path_with(&[&self.queue]), &json(&request)).await
     }
 
     async fn acknowledge(&mut self, lease: Option<Uuid>) -> Result<u64, DrillError> {
         let Some(lease) = lease else { return Ok(0) };
         let request = AckJobsRequest { lease, jobs: None, release: false, lease_ms: None };
-        let acked: AckJobsResponse = self.post(&paths::ack_jobs(&self.queue), &json(&request)).await?;
+        let acked: AckJobsResponse =
+            self.post(&routes::ACK_JOBS.path_with(&[&self.queue]), &json(&request)).await?;
         Ok(acked.acknowledged as u64)
     }
 

@@ -13,7 +13,7 @@ use bench::{
 use clap::ValueEnum;
 use common::{BrokerId, BrokerStatus};
 use drill::{DrillCluster, DrillError, progress};
-use http_api::paths;
+use http_api::routes;
 use metadata_client::{MetadataClient, api};
 use serde_json::json;
 
@@ -199,7 +199,7 @@ impl MetadataBench {
     ) -> Result<Vec<Measurement>, DrillError> {
         let prefix = self.prefix.clone();
         let request = move |client: usize, n: u64, bytes: &mut Vec<u8>| {
-            let path = paths::topic(&format!("{prefix}-config-{}", client % CONFIG_TOPICS));
+            let path = routes::GET_TOPIC.path_with(&[&format!("{prefix}-config-{}", client % CONFIG_TOPICS)]);
             // Use a new value each time, because an unchanged setting would not be committed.
             let retention_ms = 1_000_000 + n * 1000 + client as u64;
             let body = format!(r#"{{"configs":{{"retention.ms":"{retention_ms}"}}}}"#);
@@ -214,7 +214,7 @@ impl MetadataBench {
         let broker_ids = self.broker_ids.clone();
         let request = move |client: usize, _: u64, bytes: &mut Vec<u8>| {
             if let Some(id) = broker_ids.get(client % broker_ids.len()) {
-                write_request(bytes, "POST", &paths::heartbeat(*id), "");
+                write_request(bytes, "POST", &routes::HEARTBEAT.path_with(&[&id]), "");
             }
         };
         let limit = LoadLimit::Duration(self.duration);
@@ -229,7 +229,7 @@ impl MetadataBench {
             let body = format!(
                 r#"{{"topicName":"{prefix}-{client}-{n}","numPartitions":1,"replicationFactor":{replication_factor}}}"#
             );
-            write_request(bytes, "POST", paths::TOPICS, &body);
+            write_request(bytes, "POST", routes::CREATE_TOPIC.path, &body);
         };
         let limit = LoadLimit::Duration(self.duration);
         let load = http_load::run(self.leader, 64, limit, 201, request).await?;
@@ -245,7 +245,7 @@ impl MetadataBench {
         let mut delta_us = latency_histogram();
         let mut connection = Connection::open(self.leader).await?;
         let mut full_request = Vec::new();
-        write_request(&mut full_request, "GET", paths::CLUSTER, "");
+        write_request(&mut full_request, "GET", routes::GET_CLUSTER.path, "");
         for n in 0..SEQUENTIAL_SAMPLES {
             // Each pull follows a change, so that the controller has to build the image again.
             let version = self.create_topic(&format!("delta-{n}"), 1).await?.saturating_sub(1);
@@ -253,7 +253,7 @@ impl MetadataBench {
             expect_ok(connection.send(&full_request).await?.status)?;
             record(&mut full_us, begun);
             let mut delta_request = Vec::new();
-            let path = format!("{}?since={version}", paths::CLUSTER);
+            let path = format!("{}?since={version}", routes::GET_CLUSTER.path);
             write_request(&mut delta_request, "GET", &path, "");
             let begun = Instant::now();
             expect_ok(connection.send(&delta_request).await?.status)?;
@@ -275,7 +275,7 @@ impl MetadataBench {
             "replicationFactor": self.replication_factor,
         });
         let mut request = Vec::new();
-        write_request(&mut request, "POST", paths::TOPICS, &body.to_string());
+        write_request(&mut request, "POST", routes::CREATE_TOPIC.path, &body.to_string());
         let mut connection = Connection::open(self.leader).await?;
         let response = connection.send(&request).await?;
         if response.status != 201 {

@@ -10,7 +10,7 @@ use http::{
     HeaderMap, HeaderValue, Method,
     header::{AUTHORIZATION, CONTENT_TYPE},
 };
-use http_api::paths;
+use http_api::routes;
 use kafka_client::{
     Address, Cluster, ClusterOptions, Consumer, ConsumerOptions, ForeignCluster, GroupMember, GroupOptions,
     GroupProtocol, NewRecord, OffsetSpec, Producer, ProducerOptions, StartAt, TopicPartition,
@@ -127,10 +127,17 @@ impl Bystander {
         };
         Box::pin(transaction).await.map_err(|error| failed("transaction", &error))?;
         let rest = self.rest_probe();
-        rest.call(0, Method::PUT, &format!("{}?create=true", paths::job(&name, "job")), &json!(0)).await?;
-        let session = rest.call(0, Method::POST, paths::KV_SESSIONS, &json!({"ttlMs": 60_000})).await?;
+        rest.call(
+            0,
+            Method::PUT,
+            &format!("{}?create=true", routes::PUT_JOB.path_with(&[&name, &"job"])),
+            &json!(0),
+        )
+        .await?;
+        let session =
+            rest.call(0, Method::POST, routes::START_SESSION.path, &json!({"ttlMs": 60_000})).await?;
         let key = json!({"value": 0, "session": session.get("session")});
-        rest.call(0, Method::PUT, &paths::kv_key(&name), &key).await.map(drop)
+        rest.call(0, Method::PUT, &routes::PUT_KEY.path_with(&[&name]), &key).await.map(drop)
     }
 }
 
@@ -228,13 +235,20 @@ impl Probe for RestProbe<'_> {
             let records = json!({"records": [{"value": 0, "partition": number as i32 % PARTITIONS}]});
             let broker = number / PARTITIONS as usize;
             let begun = Instant::now();
-            self.call(broker, Method::POST, &paths::records(REST_TOPIC), &records).await?;
+            self.call(broker, Method::POST, &routes::PRODUCE.path_with(&[&REST_TOPIC]), &records).await?;
             let written = Instant::now();
             let poll = json!({"topics": [REST_TOPIC], "maxWaitMs": 10_000});
-            let polled = self.call(broker, Method::POST, &paths::group_poll(REST_TOPIC), &poll).await?;
+            let polled =
+                self.call(broker, Method::POST, &routes::POLL_GROUP.path_with(&[&REST_TOPIC]), &poll).await?;
             let lease = polled.get("lease").filter(|lease| lease.is_string());
             let lease = lease.ok_or_else(|| DrillError::failed("a poll returned no record within 10 s"))?;
-            self.call(broker, Method::POST, &paths::group_ack(REST_TOPIC), &json!({"lease": lease})).await?;
+            self.call(
+                broker,
+                Method::POST,
+                &routes::ACK_GROUP.path_with(&[&REST_TOPIC]),
+                &json!({"lease": lease}),
+            )
+            .await?;
             Ok([written - begun, written.elapsed()])
         })
     }

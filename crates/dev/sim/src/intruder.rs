@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use common::{ClusterId, MetadataVersion, NodeId, Term};
-use http_api::{MetadataPush, UpdateType, paths};
+use http_api::{MetadataPush, UpdateType, routes};
 use metadata_client::{HttpClient, HttpRequest};
 use serde_json::json;
 use tokio::time::sleep;
@@ -51,7 +51,7 @@ fn push(broker: u16, number: u64) -> HttpRequest {
         controller_term: Term(number),
         timestamp: number,
     };
-    HttpRequest::post_json(format!("{}{}", url(broker), paths::STORAGE_METADATA), &push)
+    HttpRequest::post_json(format!("{}{}", url(broker), routes::PUSH_METADATA.path), &push)
 }
 
 /// Asks a metadata node to vote for an unknown node.

@@ -9,10 +9,11 @@ use std::{
 use common::{PartitionId, SchemaId, schemas::SchemaKey};
 use http_api::{
     CreateTopicRequest,
-    schemas::{RegisteredSchema, RegistryQuery, SchemaDetails, SchemaRequest, Subject, paths},
+    schemas::{RegistryQuery, paths},
 };
 use kafka_client::{ErrorCode, NewRecord, ProduceError};
 use metadata_client::{RegistryCallError, RegistryClient};
+use registry::{RegisteredSchema, SchemaDetails, SchemaRequest, Subject};
 use runtime::clock::timestamp_ms;
 use tokio::{join, time::timeout};
 

@@ -12,9 +12,9 @@ use std::{
 
 use access::quota::{QuotaEntity, QuotaKey, QuotaTarget, QuotaValue};
 use http_api::{
-    paths,
     query::{Consistency, ReadQuery},
     quotas::{AlterQuotasRequest, QuotaInfo, QuotaList},
+    routes,
 };
 use metadata_client::{Call, MetadataClient, api};
 use tokio::{sync::watch, time::sleep};
@@ -263,7 +263,7 @@ impl Client {
     /// Reads until the process ends.
     pub(crate) async fn read(self) {
         let query = ReadQuery { consistency: Consistency::Linearizable };
-        let call: Call<QuotaList> = Call::read(paths::QUOTAS).query(&query);
+        let call: Call<QuotaList> = Call::to(&routes::LIST_QUOTAS, &[]).query(&query);
         loop {
             let known = self.history.known();
             match self.metadata.call(&call).await {

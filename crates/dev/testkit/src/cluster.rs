@@ -11,8 +11,9 @@ use std::{
 
 use common::{NodeId, Partition};
 use http_api::{
-    StorageStatus, paths,
+    StorageStatus,
     query::{Consistency, ReadQuery},
+    routes,
 };
 pub use local_cluster::process::{broker_name, node_name};
 use local_cluster::{ClusterSpec, Database, Leadership, LocalCluster, Observer, wait_for};
@@ -269,7 +270,7 @@ impl Cluster {
                 continue;
             }
             eventually(&format!("{} has version {newest}", member.name), DEADLINE, async || {
-                let request = HttpRequest::get(format!("{}{}", member.url, paths::STORAGE_STATUS));
+                let request = HttpRequest::get(format!("{}{}", member.url, routes::STORAGE_STATUS.path));
                 let reply = self.client.http().send(request).await.map_err(|error| error.to_string())?;
                 let status: StorageStatus = reply.json().map_err(|error| error.to_string())?;
                 let version = status.metadata_version;

@@ -7,28 +7,14 @@ use axum::{Json, extract::State};
 use http_api::{
     ErrorCode, Problem,
     acls::{AclList, AlterAclsRequest, AlterAclsResponse},
-    paths,
-    query::{Consistency, WriteQuery},
+    query::Consistency,
 };
 use http_server::JsonBody;
 use metadata_core::{Command, Rejection};
 
-use super::{
-    api::Api,
-    params::QueryParams,
-    problem_response::ApiResult,
-    proposer::Proposer,
-    responses::{ReadProblems, WriteProblems},
-};
+use super::{api::Api, params::QueryParams, problem_response::ApiResult, proposer::Proposer};
 
-/// List ACLs
-///
-/// Without parameters, returns all ACLs. With `patternType=MATCH`, returns all that apply to
-/// `resourceName`, including prefixes and `*`.
-#[utoipa::path(
-    get, operation_id = "listAcls", path = paths::ACLS, tag = "access", params(AclFilter),
-    responses((status = 200, body = AclList), ReadProblems)
-)]
+/// Handles `LIST_ACLS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     QueryParams(filter): QueryParams<AclFilter>,
@@ -43,15 +29,7 @@ pub(super) async fn list(
     Ok(Json(list))
 }
 
-/// Add and remove ACLs
-///
-/// The change takes effect atomically. An ACL that is removed and added in the same request exists
-/// afterwards.
-#[utoipa::path(
-    post, operation_id = "alterAcls", path = paths::ACLS, tag = "access", params(WriteQuery),
-    request_body = AlterAclsRequest,
-    responses((status = 200, body = AlterAclsResponse), WriteProblems)
-)]
+/// Handles `ALTER_ACLS`.
 pub(super) async fn alter(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use access::{ResourceType, binding::CLUSTER_NAME};
+use auth::Permissions;
 use axum::{Json, extract::State};
 use common::BrokerId;
 use http_api::{
-    Problem,
     broker_configs::{AlterBrokerConfigsRequest, BrokerConfigsInfo},
-    paths,
-    query::{ReadQuery, WriteQuery},
+    query::ReadQuery,
 };
 use http_server::JsonBody;
 use metadata_core::Command;
@@ -20,17 +20,10 @@ use super::{
     params::{PathParams, QueryParams},
     problem_response::ApiResult,
     proposer::Proposer,
-    responses::{ReadProblems, WriteProblems},
+    shown_settings::shown_after,
 };
 
-/// Get the cluster-wide broker settings
-///
-/// These settings apply to every broker that does not override them.
-#[utoipa::path(
-    get, operation_id = "getClusterBrokerConfigs", path = paths::BROKER_CONFIGS, tag = "brokers",
-    params(ReadQuery),
-    responses((status = 200, body = BrokerConfigsInfo), ReadProblems)
-)]
+/// Handles `GET_CLUSTER_BROKER_CONFIGS`.
 pub(super) async fn get_cluster_configs(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -39,39 +32,17 @@ pub(super) async fn get_cluster_configs(
     Ok(Json(configs_info(&api, None)))
 }
 
-/// Change the cluster-wide broker settings
-///
-/// Changes apply, without a restart, to every broker that does not override them. `null` removes a
-/// setting.
-#[utoipa::path(
-    patch, operation_id = "alterClusterBrokerConfigs", path = paths::BROKER_CONFIGS, tag = "brokers",
-    params(WriteQuery),
-    request_body = AlterBrokerConfigsRequest,
-    responses((status = 200, body = BrokerConfigsInfo), WriteProblems)
-)]
+/// Handles `ALTER_CLUSTER_BROKER_CONFIGS`.
 pub(super) async fn alter_cluster_configs(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
+    permissions: Permissions,
     JsonBody(request): JsonBody<AlterBrokerConfigsRequest>,
 ) -> ApiResult<Json<BrokerConfigsInfo>> {
-    let configs = SettingFamily::Broker.changes_without_units(request.configs);
-    proposer.propose(Command::AlterBrokerConfigs { broker_id: None, configs }).await?;
-    Ok(Json(configs_info(&api, None)))
+    alter(&api, proposer, &permissions, None, request).await
 }
 
-/// Get the settings of a broker
-///
-/// Returns only this broker's own settings, not the cluster-wide ones.
-#[utoipa::path(
-    get, operation_id = "getBrokerConfigs", path = paths::CONFIGS_OF_BROKER, tag = "brokers",
-    params(ReadQuery, ("id" = BrokerId, Path)),
-    responses(
-        (status = 200, body = BrokerConfigsInfo),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_BROKER_CONFIGS`.
 pub(super) async fn get_broker_configs(
     State(api): State<Arc<Api>>,
     PathParams(id): PathParams<BrokerId>,
@@ -84,29 +55,15 @@ pub(super) async fn get_broker_configs(
     Ok(Json(configs_info(&api, Some(id))))
 }
 
-/// Change the settings of a broker
-///
-/// Changes apply without a restart, and take precedence over the settings with which the broker was
-/// started. `null` removes a setting.
-#[utoipa::path(
-    patch, operation_id = "alterBrokerConfigs", path = paths::CONFIGS_OF_BROKER, tag = "brokers",
-    params(WriteQuery, ("id" = BrokerId, Path)), request_body = AlterBrokerConfigsRequest,
-    responses(
-        (status = 200, body = BrokerConfigsInfo),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `ALTER_BROKER_CONFIGS`.
 pub(super) async fn alter_broker_configs(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
+    permissions: Permissions,
     PathParams(id): PathParams<BrokerId>,
     JsonBody(request): JsonBody<AlterBrokerConfigsRequest>,
 ) -> ApiResult<Json<BrokerConfigsInfo>> {
-    let configs = SettingFamily::Broker.changes_without_units(request.configs);
-    proposer.propose(Command::AlterBrokerConfigs { broker_id: Some(id), configs }).await?;
-    Ok(Json(configs_info(&api, Some(id))))
+    alter(&api, proposer, &permissions, Some(id), request).await
 }
 
 /// Returns the current settings. After a write, they already reflect the change.
@@ -119,4 +76,19 @@ fn configs_info(api: &Api, broker_id: Option<BrokerId>) -> BrokerConfigsInfo {
         };
         BrokerConfigsInfo { broker_id, configs, metadata_version: state.version() }
     })
+}
+
+async fn alter(
+    api: &Api,
+    proposer: Proposer,
+    permissions: &Permissions,
+    broker_id: Option<BrokerId>,
+    request: AlterBrokerConfigsRequest,
+) -> ApiResult<Json<BrokerConfigsInfo>> {
+    let configs = SettingFamily::Broker.changes_without_units(request.configs);
+    let is_shown = shown_after(&configs, permissions, ResourceType::Cluster, CLUSTER_NAME);
+    proposer.propose(Command::AlterBrokerConfigs { broker_id, configs }).await?;
+    let mut info = configs_info(api, broker_id);
+    info.configs.retain(|name, _| is_shown(name));
+    Ok(Json(info))
 }

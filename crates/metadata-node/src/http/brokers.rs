@@ -10,8 +10,7 @@ use common::{
     endpoint::{InvalidHost, check_host, plain_host},
 };
 use http_api::{
-    BrokerInfo, ErrorCode, Problem, RegisterBrokerRequest, RegisterBrokerResponse, paths,
-    query::{ReadQuery, WriteQuery},
+    BrokerInfo, ErrorCode, Problem, RegisterBrokerRequest, RegisterBrokerResponse, query::ReadQuery,
 };
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, Rejection, State as Metadata};
@@ -22,30 +21,10 @@ use super::{
     params::{PathParams, QueryParams},
     problem_response::{ApiResult, ProblemResponse},
     proposer::{Proposer, unexpected_outcome},
-    responses::{ReadProblems, WriteProblems},
     sender_proof::SenderProof,
 };
 
-/// Register a broker
-///
-/// A process registers under a broker id. A new incarnation replaces the previous one if that
-/// process has ended, and the previous broker epoch is fenced. If the previous process is alive,
-/// the response is 409.
-///
-/// A registration with a key (`X-Broker-Proof`) can only be replaced by the owner of the key, or by
-/// a process at a known address of the broker.
-#[utoipa::path(
-    post, operation_id = "registerBroker", path = paths::BROKERS, tag = "brokers",
-    params(WriteQuery), request_body = RegisterBrokerRequest,
-    responses(
-        (status = 201, body = RegisterBrokerResponse),
-        (status = 403, description = "The id belongs to another broker",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "Another process with this id is alive",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `REGISTER_BROKER`.
 pub(super) async fn register(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
@@ -135,11 +114,7 @@ fn advertised_host(host: &str) -> ApiResult<String> {
     }
 }
 
-/// List all brokers
-#[utoipa::path(
-    get, operation_id = "listBrokers", path = paths::BROKERS, tag = "brokers", params(ReadQuery),
-    responses((status = 200, body = Vec<BrokerInfo>), ReadProblems)
-)]
+/// Handles `LIST_BROKERS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     permissions: Permissions,
@@ -155,17 +130,7 @@ pub(super) async fn list(
     Ok(Json(brokers))
 }
 
-/// Get a broker
-#[utoipa::path(
-    get, operation_id = "getBroker", path = paths::BROKER, tag = "brokers",
-    params(ReadQuery, ("id" = BrokerId, Path)),
-    responses(
-        (status = 200, body = BrokerInfo),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_BROKER`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     permissions: Permissions,
@@ -207,22 +172,7 @@ fn show_heartbeat(api: &Api, broker: &mut BrokerInfo) {
     broker.last_caught_up = heartbeat.and_then(|heartbeat| heartbeat.caught_up_ms);
 }
 
-/// Remove a broker
-///
-/// The broker must be stopped and must not have any replicas. Its settings and key are also
-/// removed, so another process can then register with its id.
-#[utoipa::path(
-    delete, operation_id = "removeBroker", path = paths::BROKER, tag = "brokers",
-    params(WriteQuery, ("id" = BrokerId, Path)),
-    responses(
-        (status = 204, description = "The broker was removed"),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The broker still has replicas or is running",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `REMOVE_BROKER`.
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use common::MetadataVersion;
-use http_api::{ClusterMetadata, Delta, DeltaSet, paths, query::ClusterQuery};
+use http_api::{Delta, DeltaSet, query::ClusterQuery};
 
 use metadata_core::Event;
 
@@ -20,7 +20,6 @@ use super::{
     params::QueryParams,
     past::{self, Moment},
     problem_response::ApiResult,
-    responses::ReadProblems,
     sender_proof::SenderProof,
 };
 
@@ -31,29 +30,7 @@ const DELTAS_MAX: usize = 10_000;
 /// More changes than this are serialized on a blocking thread, so that Raft is not delayed.
 const DELTAS_INLINE_MAX: usize = 500;
 
-/// Get the metadata of the cluster
-///
-/// Returns the full image. With `?since=V`, returns the changes after version V, or the full image
-/// with `full: true` if the node no longer has these changes. `ETag` is the version. With
-/// `If-None-Match`, the response for an unchanged image is 304. Only registered brokers receive the
-/// secrets of users.
-///
-/// With `?version=` or `?at=`, returns a historical image. It omits the controller, the metadata
-/// nodes, and the settings of brokers that have since been removed.
-#[utoipa::path(
-    get, operation_id = "getCluster", path = paths::CLUSTER, tag = "cluster",
-    params(
-        ClusterQuery,
-        ("If-None-Match" = Option<String>, Header, description = "ETag of the client's image"),
-    ),
-    responses(
-        (status = 200, body = ClusterMetadata,
-         headers(("ETag" = String, description = "The version in quotes"))),
-        (status = 304, description = "The image has not changed"),
-        (status = 410, description = "The image of this time cannot be restored", body = http_api::Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_CLUSTER`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ClusterQuery>,

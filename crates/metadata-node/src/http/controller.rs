@@ -8,7 +8,7 @@ use axum::{
     response::{AppendHeaders, IntoResponse},
 };
 use http_api::{
-    ControllerInfo, ErrorCode, Problem, headers, paths,
+    ErrorCode, headers,
     query::{Consistency, ReadQuery},
 };
 
@@ -18,18 +18,7 @@ use super::{
     problem_response::{ApiResult, ProblemResponse},
 };
 
-/// Get the controller
-///
-/// Returns the metadata quorum's leader as known to this node, or 503 if no leader is known.
-#[utoipa::path(
-    get, operation_id = "getController", path = paths::CONTROLLER, tag = "cluster", params(ReadQuery),
-    responses(
-        (status = 200, body = ControllerInfo),
-        (status = 400, body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "No controller is known",
-         body = Problem, content_type = "application/problem+json"),
-    )
-)]
+/// Handles `GET_CONTROLLER`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,

@@ -5,11 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use auth::Permissions;
 use axum::{Json, extract::State, http::StatusCode, response::Response};
 use common::{CollectTree, Topic, TopicId};
-use http_api::{
-    ErrorCode, Problem, TopicInfo, paths,
-    query::{ReadQuery, WriteQuery},
-    topics::RestoreTopicRequest,
-};
+use http_api::{ErrorCode, Problem, query::ReadQuery, topics::RestoreTopicRequest};
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, DeletedTopic};
 use settings::{
@@ -24,17 +20,10 @@ use super::{
     past::{self, Moment},
     problem_response::{ApiResult, ProblemResponse},
     proposer::{Proposer, unexpected_outcome},
-    responses::{ReadProblems, WriteProblems},
     topics::{topic_name, topic_response},
 };
 
-/// List deleted topics
-///
-/// These topics can be restored until `restorableUntilMs`. The oldest deletion comes first.
-#[utoipa::path(
-    get, operation_id = "listDeletedTopics", path = paths::DELETED_TOPICS, tag = "topics", params(ReadQuery),
-    responses((status = 200, body = Vec<DeletedTopic>), ReadProblems)
-)]
+/// Handles `LIST_DELETED_TOPICS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -43,25 +32,7 @@ pub(super) async fn list(
     Ok(Json(api.consensus.read(|state| state.deleted_topics().iter().cloned().collect())))
 }
 
-/// Restore a deleted topic
-///
-/// The topic regains all of its records and settings, and keeps its id. Without `force`, the
-/// request fails with `INVALID_CONFIG` if defaults that remove records may have become stricter.
-#[utoipa::path(
-    post, operation_id = "restoreTopic", path = paths::DELETED_TOPIC, tag = "topics",
-    params(WriteQuery, ("id" = TopicId, Path)),
-    request_body = RestoreTopicRequest,
-    responses(
-        (status = 200, body = TopicInfo),
-        (status = 403, description = "Internal topic",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such deleted topic",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "A topic with this name exists",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `RESTORE_TOPIC`.
 pub(super) async fn restore(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
@@ -82,7 +53,7 @@ pub(super) async fn restore(
     if !request.force {
         Box::pin(check_defaults(&api, topic_id)).await?;
     }
-    let command = Command::RestoreTopic { topic_id, topic_name };
+    let command = Command::RestoreTopic { topic_id, topic_name, always_inherits: true };
     let (outcome, version) = match proposer.propose(command).await {
         Err(problem) if problem.code() == ErrorCode::UnknownTopic => return Err(not_deleted(topic_id)),
         result => result?,
@@ -142,19 +113,7 @@ fn stricter_default(
     })
 }
 
-/// Delete the records of a deleted topic
-///
-/// Frees the topic's disk space. The topic can no longer be restored.
-#[utoipa::path(
-    delete, operation_id = "purgeTopic", path = paths::DELETED_TOPIC, tag = "topics",
-    params(WriteQuery, ("id" = TopicId, Path)),
-    responses(
-        (status = 204, description = "The records were deleted"),
-        (status = 404, description = "No such deleted topic",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `PURGE_TOPIC`.
 pub(super) async fn purge(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -7,7 +7,6 @@ use common::MetadataVersion;
 use http_api::{
     ErrorCode, Problem,
     history::{ChangedValue, MetadataDiff},
-    paths,
     query::{Consistency, DiffQuery},
 };
 use metadata_core::diff::Differences;
@@ -18,7 +17,6 @@ use super::{
     params::QueryParams,
     past::{self, Moment},
     problem_response::{ApiResult, ProblemResponse},
-    responses::ReadProblems,
 };
 use crate::store::HistoryQuery;
 
@@ -28,18 +26,7 @@ const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// The number of events read per page.
 const PAGE_EVENTS: usize = 1_000;
 
-/// Compare the metadata at two moments
-///
-/// Returns the changed values of brokers, topics, settings, users, ACLs and quotas. The author and
-/// time are those of each object's most recent change. A response contains at most 10,000 values.
-#[utoipa::path(
-    get, operation_id = "getDiff", path = paths::DIFF, tag = "cluster", params(DiffQuery),
-    responses(
-        (status = 200, body = MetadataDiff),
-        (status = 410, description = "The metadata of this time cannot be restored", body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_DIFF`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<DiffQuery>,

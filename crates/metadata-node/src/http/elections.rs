@@ -1,35 +1,16 @@
 //! `POST /api/v1/metadata/elections`.
 
 use axum::Json;
-use http_api::{
-    elections::{ElectLeadersRequest, ElectLeadersResponse},
-    paths,
-    query::WriteQuery,
-};
+use http_api::elections::{ElectLeadersRequest, ElectLeadersResponse};
 use http_server::OptionalJsonBody;
 use metadata_core::{Command, CommandOutcome};
 
 use super::{
     problem_response::ApiResult,
     proposer::{Proposer, unexpected_outcome},
-    responses::WriteProblems,
 };
 
-/// Elect partition leaders
-///
-/// Moves leadership back to the preferred replicas that are online and in sync. Without a body,
-/// this applies to all partitions. With `unclean`, any online replica can be elected for a
-/// leaderless partition, which can lose acknowledged records.
-#[utoipa::path(
-    post, operation_id = "electLeaders", path = paths::ELECTIONS, tag = "topics", params(WriteQuery),
-    request_body(content = Option<ElectLeadersRequest>, content_type = "application/json"),
-    responses(
-        (status = 200, body = ElectLeadersResponse),
-        (status = 404, description = "No such topic or partition",
-         body = http_api::Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `ELECT_LEADERS`.
 pub(super) async fn post(
     proposer: Proposer,
     OptionalJsonBody(request): OptionalJsonBody<ElectLeadersRequest>,

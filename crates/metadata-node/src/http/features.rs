@@ -6,25 +6,14 @@ use axum::{Json, extract::State};
 use http_api::{
     ErrorCode, Problem,
     features::{FeatureLevel, SetFeatureLevelRequest},
-    paths,
-    query::{ReadQuery, WriteQuery},
+    query::ReadQuery,
 };
 use http_server::JsonBody;
 use metadata_core::{Command, command::FEATURE_LEVEL_MAX};
 
-use super::{
-    api::Api,
-    params::QueryParams,
-    problem_response::ApiResult,
-    proposer::Proposer,
-    responses::{ReadProblems, WriteProblems},
-};
+use super::{api::Api, params::QueryParams, problem_response::ApiResult, proposer::Proposer};
 
-/// Get the feature level
-#[utoipa::path(
-    get, operation_id = "getFeatureLevel", path = paths::FEATURES, tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = FeatureLevel), ReadProblems)
-)]
+/// Handles `GET_FEATURE_LEVEL`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -34,15 +23,7 @@ pub(super) async fn get(
     Ok(Json(FeatureLevel { level, max_level: FEATURE_LEVEL_MAX, metadata_version }))
 }
 
-/// Raise the feature level
-///
-/// This finalizes an upgrade. It is refused if any metadata node or broker is unreachable or does
-/// not support the level. The level cannot be lowered.
-#[utoipa::path(
-    post, operation_id = "setFeatureLevel", path = paths::FEATURES, tag = "cluster",
-    params(WriteQuery), request_body = SetFeatureLevelRequest,
-    responses((status = 200, body = FeatureLevel), WriteProblems)
-)]
+/// Handles `SET_FEATURE_LEVEL`.
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -17,8 +17,8 @@ use axum::{
 };
 use common::PrincipalName;
 use futures_util::{StreamExt as _, stream};
-use http_api::{ErrorCode, headers, paths};
-use http_server::{AuditNote, read_body};
+use http_api::{ErrorCode, headers, routes};
+use http_server::{AuditNote, body_bytes_max, read_body};
 use metadata_client::{ForwardClient, ForwardRequest};
 use runtime::budget::KeyedSemaphore;
 use tokio::{
@@ -29,7 +29,6 @@ use tokio::{
 use super::{
     api::Api,
     problem_response::{ApiResult, ProblemResponse},
-    router::BODY_BYTES_MAX,
 };
 
 /// The maximum number of forwarded requests in progress. Each needs a connection.
@@ -148,9 +147,11 @@ impl Forwarder {
         } else {
             Some(self.take_user_place(session.principal().name()).await?)
         };
-        let body = read_body(body, BODY_BYTES_MAX).await?;
+        let body = read_body(body, body_bytes_max(&parts.extensions)).await?;
         // Operators need the status of the other nodes most during an election.
-        if session.login().is_some() && !matches!(parts.uri.path(), paths::RAFT_STATUS | paths::READYZ) {
+        if session.login().is_some()
+            && ![routes::GET_RAFT_STATUS.path, routes::READYZ.path].contains(&parts.uri.path())
+        {
             self.confirm_login(&permissions).await?;
         }
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| {

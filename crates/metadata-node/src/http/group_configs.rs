@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use access::ResourceType;
 use auth::Permissions;
 use axum::{Json, extract::State};
 use http_api::{
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
-    paths,
-    query::{ReadQuery, WriteQuery},
+    query::ReadQuery,
 };
 use http_server::JsonBody;
 use metadata_core::{Command, Rejection};
@@ -22,14 +22,10 @@ use super::{
     params::{PathParams, QueryParams},
     problem_response::ApiResult,
     proposer::Proposer,
-    responses::{ReadProblems, WriteProblems},
+    shown_settings::shown_after,
 };
 
-/// List all groups with settings
-#[utoipa::path(
-    get, operation_id = "listGroupConfigs", path = paths::GROUP_CONFIGS, tag = "groups", params(ReadQuery),
-    responses((status = 200, body = Vec<GroupConfigsInfo>), ReadProblems)
-)]
+/// Handles `LIST_GROUP_CONFIGS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -46,15 +42,7 @@ pub(super) async fn list(
     Ok(Json(all))
 }
 
-/// Get the settings of a group
-///
-/// Returns only the settings made for this group. Other settings default to the coordinator's
-/// values.
-#[utoipa::path(
-    get, operation_id = "getGroupConfigs", path = paths::CONFIGS_OF_GROUP, tag = "groups",
-    params(ReadQuery, ("group" = String, Path, description = "The group's id")),
-    responses((status = 200, body = GroupConfigsInfo), ReadProblems)
-)]
+/// Handles `GET_GROUP_CONFIGS`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     PathParams(group_id): PathParams<String>,
@@ -64,15 +52,7 @@ pub(super) async fn get(
     Ok(Json(configs_info(&api, group_id)))
 }
 
-/// Change the settings of a group
-///
-/// Group members receive the changes with their next heartbeat. `null` removes a setting.
-#[utoipa::path(
-    patch, operation_id = "alterGroupConfigs", path = paths::CONFIGS_OF_GROUP, tag = "groups",
-    params(WriteQuery, ("group" = String, Path, description = "The group's id")),
-    request_body = AlterGroupConfigsRequest,
-    responses((status = 200, body = GroupConfigsInfo), WriteProblems)
-)]
+/// Handles `ALTER_GROUP_CONFIGS`.
 pub(super) async fn alter(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
@@ -95,9 +75,12 @@ pub(super) async fn alter(
             proposer.work_owner().filter(|it| has_topic && (is_enforced || !it.principal.is_anonymous()));
         configs.insert(DEAD_LETTER_OWNER.to_owned(), owner.and_then(|it| serde_json::to_string(&it).ok()));
     }
+    let is_shown = shown_after(&configs, &permissions, ResourceType::Group, &group_id);
     let command = Command::AlterGroupConfigs { group_id: group_id.clone(), configs };
     proposer.propose(command).await?;
-    Ok(Json(configs_info(&api, group_id)))
+    let mut info = configs_info(&api, group_id);
+    info.configs.retain(|name, _| is_shown(name));
+    Ok(Json(info))
 }
 
 /// Returns the current settings. After a write, they already reflect the change.

@@ -11,9 +11,7 @@ use axum::{
     http::{StatusCode, header},
     response::IntoResponse,
 };
-use http_api::{Check, Readiness, paths};
-use serde::{Deserialize, Deserializer, de};
-use utoipa::IntoParams;
+use http_api::{Check, Readiness, routes::ReadyQuery};
 
 use super::{api::Api, params::QueryParams, problem_response::ApiResult};
 
@@ -21,38 +19,7 @@ use super::{api::Api, params::QueryParams, problem_response::ApiResult};
 /// is not ready, because its state is stale.
 const APPLY_LAG_MAX: u64 = 1_000;
 
-/// Parameters of `GET /readyz`.
-#[derive(Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub(super) struct ReadyQuery {
-    /// Include the individual checks and their results. `?verbose` works without a value.
-    #[serde(default, deserialize_with = "flag")]
-    #[param(required = false, allow_reserved)]
-    verbose: bool,
-}
-
-/// Parses a flag: `?verbose` and `?verbose=true` set it.
-fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    match String::deserialize(deserializer)?.as_str() {
-        "" | "true" | "1" => Ok(true),
-        "false" | "0" => Ok(false),
-        other => Err(de::Error::custom(format!("`{}` is neither true nor false", other.escape_debug()))),
-    }
-}
-
-/// Check whether the node is ready
-///
-/// A node is ready if it knows a leader, its applied state is up to date, and its database accepts
-/// writes.
-#[utoipa::path(
-    get, operation_id = "getReadyz", path = paths::READYZ, tag = "health", params(ReadyQuery),
-    responses(
-        (status = 200, body = Readiness),
-        (status = 400, body = http_api::Problem, content_type = "application/problem+json"),
-        (status = 503, description = "Not ready; the checks contain the reason", body = Readiness),
-    )
-)]
+/// Handles `READYZ`.
 pub(super) async fn readyz(
     State(api): State<Arc<Api>>,
     permissions: Permissions,
@@ -121,14 +88,7 @@ fn storage(api: &Api) -> Check {
     }
 }
 
-/// Get the Prometheus metrics
-#[utoipa::path(
-    get, operation_id = "getMetrics", path = paths::METRICS, tag = "health",
-    responses(
-        (status = 200, description = "OpenMetrics text", body = String,
-         content_type = "application/openmetrics-text"),
-    )
-)]
+/// Handles `METRICS`.
 pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, runtime::metrics::CONTENT_TYPE)], api.metrics.encode(&api.consensus, &api.store))
 }

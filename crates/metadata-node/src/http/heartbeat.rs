@@ -7,39 +7,20 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{Json, extract::State};
 use common::{BrokerEpoch, BrokerId, BrokerStatus, MetadataVersion};
-use http_api::{HeartbeatRequest, HeartbeatResponse, Problem, paths, query::WriteQuery};
+use http_api::{HeartbeatRequest, HeartbeatResponse};
 use http_server::OptionalJsonBody;
 use metadata_core::{Command, CommandOutcome, Rejection};
 use runtime::{blocking, clock};
 
 use super::{
     api::Api, brokers::unknown_broker, params::PathParams, problem_response::ApiResult, proposer::Proposer,
-    responses::WriteProblems, sender_proof::SenderProof,
+    sender_proof::SenderProof,
 };
 
 /// How long the heartbeat of a broker without a key waits until the broker is ONLINE again.
 const UNFENCE_WAIT: Duration = Duration::from_secs(1);
 
-/// Send the heartbeat of a broker
-///
-/// An empty body counts as a heartbeat for the current broker epoch. A broker that registered with
-/// a key must sign its heartbeats. Heartbeats without a valid signature are ignored, and their
-/// response has `success: false`.
-#[utoipa::path(
-    post, operation_id = "heartbeat", path = paths::HEARTBEAT, tag = "brokers",
-    params(WriteQuery, ("brokerId" = BrokerId, Path)),
-    request_body(content = Option<HeartbeatRequest>, content_type = "application/json"),
-    responses(
-        (status = 200, body = HeartbeatResponse),
-        (status = 403, description = "`wantShutdown` was not sent by the broker itself",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such broker; register first",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "Another registration replaced this one",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `HEARTBEAT`.
 pub(super) async fn post(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{Json, extract::State};
 use common::{MetadataVersion, TopicName};
 use http_api::{
-    ErrorCode, HistoryEntry, Problem, paths,
+    ErrorCode, HistoryEntry, Problem,
     query::{HISTORY_LIMIT_MAX, HistoryQuery},
 };
 use serde_json::{Value, value::RawValue};
@@ -14,21 +14,13 @@ use super::{
     api::Api,
     params::QueryParams,
     problem_response::{ApiResult, ProblemResponse},
-    responses::ReadProblems,
 };
 use crate::store;
 
 /// The default number of events and log entries in a response.
 pub(super) const LIMIT_DEFAULT: u32 = 100;
 
-/// Get the history of the metadata
-///
-/// Each event contains its author, its time, and the object before and after the change. All nodes
-/// store the events in the SQL table `metadata_events`.
-#[utoipa::path(
-    get, operation_id = "getHistory", path = paths::HISTORY, tag = "cluster", params(HistoryQuery),
-    responses((status = 200, body = Vec<HistoryEntry>), ReadProblems)
-)]
+/// Handles `GET_HISTORY`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<HistoryQuery>,

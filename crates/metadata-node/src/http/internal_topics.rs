@@ -5,9 +5,7 @@ use std::sync::Arc;
 use auth::Permissions;
 use axum::{extract::State, http::StatusCode, response::Response};
 use common::TopicId;
-use http_api::{
-    ErrorCode, Problem, TopicInfo, internal_topics::CreateInternalTopicRequest, paths, query::WriteQuery,
-};
+use http_api::{ErrorCode, Problem, internal_topics::CreateInternalTopicRequest};
 use http_server::JsonBody;
 use metadata_core::{Command, Rejection};
 use uuid::Uuid;
@@ -16,29 +14,11 @@ use super::{
     api::Api,
     problem_response::{ApiResult, ProblemResponse},
     proposer::Proposer,
-    responses::WriteProblems,
     sender_proof::SenderProof,
     topics,
 };
 
-/// Create an internal topic
-///
-/// Only registered brokers can create internal topics.
-#[utoipa::path(
-    post, operation_id = "createInternalTopic", path = paths::INTERNAL_TOPICS, tag = "brokers",
-    params(WriteQuery),
-    request_body = CreateInternalTopicRequest,
-    responses(
-        (status = 201, body = TopicInfo),
-        (status = 403, description = "The sender is not the broker that it names",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The topic exists, or another registration replaced the broker's",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `CREATE_INTERNAL_TOPIC`.
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -19,11 +19,12 @@ use common::{
 };
 use futures_util::{StreamExt, stream::try_unfold};
 use http_api::ErrorCode;
+use http_server::body_bytes_max;
 use runtime::budget::{Budget, LongWork};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{api::Api, author::Author, kv::MEMORY_WAIT_MAX, problem_response::ProblemResponse};
-use crate::raft::{Consensus, config::RPC_BODY_BYTES_MAX, net::PROOF_HEADER};
+use crate::raft::{Consensus, net::PROOF_HEADER};
 
 /// Maximum size of a small body in bytes. Small bodies are not limited, so heartbeats and votes
 /// never wait.
@@ -39,8 +40,6 @@ pub(super) struct LargeBodies {
     senders: Senders,
     memory: Budget,
     threads: Arc<LongWork>,
-    /// Maximum size of a body that the handlers read, in bytes.
-    bytes_max: usize,
 }
 
 /// The senders that some routes expect.
@@ -54,23 +53,17 @@ enum Senders {
 
 impl LargeBodies {
     /// Creates the limits of the REST API.
-    pub(super) fn of_clients(api: &Arc<Api>, bytes_max: usize) -> Self {
+    pub(super) fn of_clients(api: &Arc<Api>) -> Self {
         Self {
             senders: Senders::Clients(Arc::clone(api)),
             memory: api.pools.bodies.clone(),
             threads: Arc::default(),
-            bytes_max,
         }
     }
 
     /// Creates the limits of the RPCs between nodes.
     pub(super) fn of_members(consensus: Consensus, memory: Budget) -> Self {
-        Self {
-            senders: Senders::Members(consensus),
-            memory,
-            threads: Arc::default(),
-            bytes_max: RPC_BODY_BYTES_MAX,
-        }
+        Self { senders: Senders::Members(consensus), memory, threads: Arc::default() }
     }
 
     fn is_from_member(&self, request: &Request) -> bool {
@@ -97,7 +90,7 @@ impl LargeBodies {
 /// Middleware that delays requests with large bodies until their sender has memory.
 pub(super) async fn limit(State(large): State<LargeBodies>, request: Request, next: Next) -> Response {
     let content_length = request.body().size_hint().exact().and_then(|bytes| usize::try_from(bytes).ok());
-    let bytes = content_length.unwrap_or(usize::MAX).min(large.bytes_max);
+    let bytes = content_length.unwrap_or(usize::MAX).min(body_bytes_max(request.extensions()));
     if bytes <= SMALL_BYTES_MAX || large.is_from_member(&request) {
         return next.run(request).await;
     }

@@ -7,8 +7,6 @@ use common::NodeId;
 use http_api::{
     ErrorCode, Problem, RaftMember,
     members::{AddMemberRequest, MembersResponse, TransferLeaderRequest, TransferLeaderResponse},
-    paths,
-    query::WriteQuery,
 };
 use http_server::{JsonBody, OptionalJsonBody};
 
@@ -17,37 +15,18 @@ use super::{
     params::PathParams,
     problem_response::{ApiResult, ProblemResponse},
     proposer::RequireLeader,
-    responses::WriteProblems,
 };
 use crate::raft::{LeaderHint, MembershipError, RaftStatus};
 
 /// The maximum length of a node's URL in bytes.
 const URL_BYTES_MAX: usize = 512;
 
-/// List the members of the quorum
-#[utoipa::path(
-    get, operation_id = "listMembers", path = paths::RAFT_MEMBERS, tag = "raft",
-    responses((status = 200, description = "Voters and learners by id", body = Vec<RaftMember>))
-)]
+/// Handles `LIST_MEMBERS`.
 pub(super) async fn list(State(api): State<Arc<Api>>) -> Json<Vec<RaftMember>> {
     Json(members(api.consensus.status()))
 }
 
-/// Add a node to the quorum
-///
-/// The node must be running with an empty database and an id that was never used. It joins as a
-/// learner, catches up, and then becomes a voter. The response is sent once it is a voter. The
-/// request can be repeated.
-#[utoipa::path(
-    post, operation_id = "addMember", path = paths::RAFT_MEMBERS, tag = "raft",
-    params(WriteQuery), request_body = AddMemberRequest,
-    responses(
-        (status = 200, body = MembersResponse),
-        (status = 409, description = "Another change is in progress",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `ADD_MEMBER`.
 pub(super) async fn add(
     State(api): State<Arc<Api>>,
     _leader: RequireLeader,
@@ -59,21 +38,7 @@ pub(super) async fn add(
     Ok(Json(MembersResponse { members: members(status) }))
 }
 
-/// Remove a node from the quorum
-///
-/// The node's id cannot be reused. The request can be repeated.
-#[utoipa::path(
-    delete, operation_id = "removeMember", path = paths::RAFT_MEMBER, tag = "raft",
-    params(WriteQuery, ("id" = NodeId, Path)),
-    responses(
-        (status = 200, body = MembersResponse),
-        (status = 404, description = "The id was never used",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "Another change is in progress",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `REMOVE_MEMBER`.
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,
     _leader: RequireLeader,
@@ -84,23 +49,7 @@ pub(super) async fn remove(
     Ok(Json(MembersResponse { members: members(status) }))
 }
 
-/// Replace the lost database of a member
-///
-/// The node must be running at its address with an empty database. The quorum retires the previous
-/// database, and the node catches up as a learner. The response is sent once it is a voter. The
-/// request can be repeated.
-#[utoipa::path(
-    post, operation_id = "replaceMember", path = paths::RAFT_MEMBER_REPLACE, tag = "raft",
-    params(WriteQuery, ("id" = NodeId, Path)),
-    responses(
-        (status = 200, body = MembersResponse),
-        (status = 404, description = "Not a member",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "Another change is in progress",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `REPLACE_MEMBER`.
 pub(super) async fn replace(
     State(api): State<Arc<Api>>,
     _leader: RequireLeader,
@@ -111,21 +60,7 @@ pub(super) async fn replace(
     Ok(Json(MembersResponse { members: members(status) }))
 }
 
-/// Transfer leadership
-///
-/// The new leader is the node named in the body or, by default, the voter with the most complete
-/// log. The response is sent once that node has become the leader.
-#[utoipa::path(
-    post, operation_id = "transferLeader", path = paths::RAFT_TRANSFER_LEADER, tag = "raft",
-    params(WriteQuery),
-    request_body(content = Option<TransferLeaderRequest>, content_type = "application/json"),
-    responses(
-        (status = 200, body = TransferLeaderResponse),
-        (status = 404, description = "Not a member",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `TRANSFER_LEADER`.
 pub(super) async fn transfer(
     State(api): State<Arc<Api>>,
     _leader: RequireLeader,

@@ -1,13 +1,13 @@
 //! The REST API of a metadata node. Each resource has its own file. `docs/use/rest-api.md`
 //! describes the API, and the crate `http-api` contains its types.
 //!
-//! - `router`: all routes and their OpenAPI description;
+//! - `router`: the handler of each route;
 //! - `api`: the state that all handlers share;
 //! - `proposer`: the requirements of all writes: this node leads, and a valid idempotency key;
 //! - `author`: the user or broker that sent a write;
 //! - `params`: path segments, query parameters and headers, with errors that name the invalid
 //!   value;
-//! - [`http_api::rights`]: the permission for each route, which `http_server::authorize` checks;
+//! - [`http_api::routes`]: the permission for each route, which `http_server::authorize` checks;
 //! - `sender_proof`: checks that a request comes from the broker that it names;
 //! - `problem_response`: converts the errors of other modules into problem responses;
 //! - `large_bodies`: limits for the memory and the transfer time of large request bodies;
@@ -57,9 +57,9 @@ mod quotas;
 mod raft;
 pub(crate) mod raft_rpc;
 mod reassignments;
-mod responses;
 mod router;
 mod sender_proof;
+mod shown_settings;
 mod snapshot;
 mod suspicions;
 mod tiers;
@@ -72,6 +72,4 @@ pub(crate) mod tests;
 
 pub(crate) use api::{Api, authorizer};
 pub(crate) use problem_response::ProblemResponse;
-#[cfg(test)]
-pub(crate) use router::document;
 pub(crate) use router::{ColdRoutes, router};

@@ -11,25 +11,25 @@ use metadata_core::{
     BrokerPool, MetadataPool, Rejection, State,
     kv::{KeyValueStore, KvCommand, KvRejection},
 };
-use runtime::budget::{Budget, PoolCollector};
+use runtime::{
+    budget::{Budget, PoolCollector},
+    memory::MemoryShare,
+};
 
 use crate::kv::KvService;
-
-/// The size of each pool for bodies and responses, in bytes.
-const TRANSFER_BYTES_MAX: usize = 64 << 20;
-
-/// The size of the pool for metadata changes in progress, in bytes. It is small, because Raft
-/// applies them in order: the next change of a user or a broker waits for all of them.
-const CHANGES_BYTES_MAX: usize = 2 << 20;
 
 /// The estimated memory of a request that waits for a change of a key, or of a stream, in bytes.
 const WATCH_BYTES: usize = 16 << 10;
 
-/// The size of the pool for those requests, in bytes. One user can have about 2,000 of them.
-const WATCHES_BYTES_MAX: usize = 3_000 * WATCH_BYTES;
+/// The most such requests. One user can have about 2,000 of them.
+const WATCHES_MAX: usize = 3_000;
 
 const KEYS_POOL: &str = "kv_keys";
 const SESSIONS_POOL: &str = "kv_sessions";
+
+fn watches_bytes_max() -> usize {
+    MemoryShare::KeyWatches.count(WATCH_BYTES).min(WATCHES_MAX) * WATCH_BYTES
+}
 
 /// The memory of requests.
 pub(super) struct Pools {
@@ -37,7 +37,8 @@ pub(super) struct Pools {
     pub(super) bodies: Budget,
     /// Large bodies of RPCs whose sender is not a verified member.
     pub(super) raft_bodies: Budget,
-    /// Metadata changes from their proposal to their outcome.
+    /// Metadata changes from their proposal to their outcome. The pool is small, because Raft
+    /// applies them in order: the next change of a user or a broker waits for all of them.
     pub(super) changes: Budget,
     /// Responses with keys, until they are sent.
     pub(super) kv_responses: Budget,
@@ -63,10 +64,10 @@ impl Refusals {
 impl Pools {
     pub(super) fn new() -> Self {
         Self {
-            bodies: Budget::new("rest_bodies", TRANSFER_BYTES_MAX),
-            raft_bodies: Budget::new("raft_bodies", TRANSFER_BYTES_MAX),
-            changes: Budget::new("metadata_changes", CHANGES_BYTES_MAX),
-            kv_responses: Budget::new("kv_responses", TRANSFER_BYTES_MAX),
+            bodies: Budget::new("rest_bodies", MemoryShare::NodeBodies.bytes()),
+            raft_bodies: Budget::new("raft_bodies", MemoryShare::RaftBodies.bytes()),
+            changes: Budget::new("metadata_changes", MemoryShare::MetadataChanges.bytes()),
+            kv_responses: Budget::new("kv_responses", MemoryShare::KeyResponses.bytes()),
             watches: Pool::default(),
             refusals: Refusals::default(),
         }
@@ -74,7 +75,7 @@ impl Pools {
 
     /// Charges a request that waits for changes. Returns `None` if the owner's share is full.
     pub(super) fn reserve_watch(&self, owner: &Owner, class: Class) -> Option<Charge> {
-        self.watches.try_charge(owner, class, WATCH_BYTES, WATCHES_BYTES_MAX)
+        self.watches.try_charge(owner, class, WATCH_BYTES, watches_bytes_max())
     }
 
     /// Counts a rejected metadata change if a full share has caused it.
@@ -107,7 +108,7 @@ impl Pools {
             collector.add_budget(budget);
         }
         let watches = self.watches.clone();
-        collector.add("kv_watches", move || watches.usage(WATCHES_BYTES_MAX));
+        collector.add("kv_watches", move || watches.usage(watches_bytes_max()));
         let mut add_kv_pool = |name: &'static str, usage: fn(&KeyValueStore) -> PoolUsage| {
             let consensus = kv.consensus().clone();
             let refusals = self.refusals.clone();

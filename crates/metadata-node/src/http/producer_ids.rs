@@ -4,11 +4,7 @@ use std::sync::Arc;
 
 use axum::{Json, extract::State};
 use common::limits::PRODUCER_ID_BLOCK_SIZE;
-use http_api::{
-    Problem, paths,
-    producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
-    query::WriteQuery,
-};
+use http_api::producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome};
 use uuid::Uuid;
@@ -17,29 +13,10 @@ use super::{
     api::Api,
     problem_response::ApiResult,
     proposer::{Proposer, unexpected_outcome},
-    responses::WriteProblems,
     sender_proof::SenderProof,
 };
 
-/// Allocate a block of producer ids
-///
-/// No other broker receives these ids. The response is sent after the allocation has been
-/// committed.
-#[utoipa::path(
-    post, operation_id = "allocateProducerIds", path = paths::PRODUCER_IDS, tag = "brokers",
-    params(WriteQuery),
-    request_body = AllocateProducerIdsRequest,
-    responses(
-        (status = 200, body = AllocateProducerIdsResponse),
-        (status = 403, description = "The sender is not the broker that it names",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "Another registration replaced the broker's",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `ALLOCATE_PRODUCER_IDS`.
 pub(super) async fn allocate(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

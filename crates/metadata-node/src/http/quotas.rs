@@ -2,28 +2,22 @@
 
 use std::sync::Arc;
 
+use access::{ResourceType, binding::CLUSTER_NAME};
+use auth::Permissions;
 use axum::{Json, extract::State};
 use http_api::{
-    paths,
-    query::{ReadQuery, WriteQuery},
+    query::ReadQuery,
     quotas::{AlterQuotasRequest, QuotaInfo, QuotaList},
 };
 use http_server::JsonBody;
 use metadata_core::Command;
 
 use super::{
-    api::Api,
-    params::QueryParams,
-    problem_response::ApiResult,
-    proposer::Proposer,
-    responses::{ReadProblems, WriteProblems},
+    api::Api, params::QueryParams, problem_response::ApiResult, proposer::Proposer,
+    shown_settings::shown_after,
 };
 
-/// List quotas
-#[utoipa::path(
-    get, operation_id = "listQuotas", path = paths::QUOTAS, tag = "access", params(ReadQuery),
-    responses((status = 200, body = QuotaList), ReadProblems)
-)]
+/// Handles `LIST_QUOTAS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -35,23 +29,21 @@ pub(super) async fn list(
     })))
 }
 
-/// Change the quotas of a user, a client id or an address
-///
-/// `null` removes a quota. The name `<default>` applies to every entity without its own quota.
-#[utoipa::path(
-    patch, operation_id = "alterQuotas", path = paths::QUOTAS, tag = "access", params(WriteQuery),
-    request_body = AlterQuotasRequest,
-    responses((status = 200, body = QuotaList, description = "The quotas of this entity"), WriteProblems)
-)]
+/// Handles `ALTER_QUOTAS`.
 pub(super) async fn alter(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
+    permissions: Permissions,
     JsonBody(request): JsonBody<AlterQuotasRequest>,
 ) -> ApiResult<Json<QuotaList>> {
     let AlterQuotasRequest { entity, limits } = request;
+    let is_shown = shown_after(&limits, &permissions, ResourceType::Cluster, CLUSTER_NAME);
     let command = Command::AlterQuotas { entity: entity.clone(), limits };
     let (_, metadata_version) = proposer.propose(command).await?;
-    let limits = api.consensus.read(|state| state.access().quotas().get(&entity).cloned());
+    let mut limits = api.consensus.read(|state| state.access().quotas().get(&entity).cloned());
+    if let Some(limits) = &mut limits {
+        limits.retain(|key, _| is_shown(key));
+    }
     let quotas = limits.map(|limits| QuotaInfo { entity, limits }).into_iter().collect();
     Ok(Json(QuotaList { quotas, metadata_version }))
 }

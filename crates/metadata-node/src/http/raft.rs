@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{Json, extract::State};
 use http_api::{
-    RaftLogEntry, RaftState, RaftStatus, paths,
+    RaftLogEntry, RaftState, RaftStatus,
     query::{RAFT_LOG_LIMIT_MAX, RAFT_TERMS_LIMIT_MAX, RaftEventsQuery, RaftLogQuery, RaftTermsQuery},
     raft::{RaftEvent, RaftLogKind, RaftTerm, StorageKind},
 };
@@ -15,26 +15,15 @@ use super::{
     history::{INDEX_MAX, limit, parsed},
     params::QueryParams,
     problem_response::ApiResult,
-    responses::ReadProblems,
 };
 use crate::raft::{self, Role};
 
-/// Get the Raft state of this node
-#[utoipa::path(
-    get, operation_id = "getRaftStatus", path = paths::RAFT_STATUS, tag = "raft",
-    responses((status = 200, body = RaftStatus))
-)]
+/// Handles `GET_RAFT_STATUS`.
 pub(super) async fn status(State(api): State<Arc<Api>>) -> Json<RaftStatus> {
     Json(raft_status(api.consensus.status()))
 }
 
-/// Get entries of the Raft log
-///
-/// Returns the stored entries, oldest first.
-#[utoipa::path(
-    get, operation_id = "getRaftLog", path = paths::RAFT_LOG, tag = "raft", params(RaftLogQuery),
-    responses((status = 200, body = Vec<RaftLogEntry>), ReadProblems)
-)]
+/// Handles `GET_RAFT_LOG`.
 pub(super) async fn log(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<RaftLogQuery>,
@@ -61,14 +50,7 @@ pub(super) async fn log(
     shown.collect::<ApiResult<_>>().map(Json)
 }
 
-/// Get recent election events
-///
-/// Returns the events that this node observed, oldest first. Query all nodes to see a whole
-/// election.
-#[utoipa::path(
-    get, operation_id = "getRaftEvents", path = paths::RAFT_EVENTS, tag = "raft", params(RaftEventsQuery),
-    responses((status = 200, body = Vec<RaftEvent>), ReadProblems)
-)]
+/// Handles `GET_RAFT_EVENTS`.
 pub(super) async fn events(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<RaftEventsQuery>,
@@ -76,14 +58,7 @@ pub(super) async fn events(
     Json(api.consensus.election_events(query.since))
 }
 
-/// Get the quorum's recent terms
-///
-/// Returns the terms that had a leader, newest first, each with the length of the leaderless period
-/// before it. A node reports only the terms since it started.
-#[utoipa::path(
-    get, operation_id = "getRaftTerms", path = paths::RAFT_TERMS, tag = "raft", params(RaftTermsQuery),
-    responses((status = 200, body = Vec<RaftTerm>), ReadProblems)
-)]
+/// Handles `GET_RAFT_TERMS`.
 pub(super) async fn terms(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<RaftTermsQuery>,

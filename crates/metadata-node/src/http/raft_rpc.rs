@@ -5,17 +5,15 @@
 use std::{convert::Infallible, future::Future};
 
 use axum::{
-    Router,
     body::{Body, Bytes},
     extract::{FromRequest, FromRequestParts, State},
     http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
     middleware::from_fn_with_state,
     response::{IntoResponse, Response},
-    routing::post,
 };
 use common::ClusterMember;
-use http_api::{ErrorCode, Problem, headers};
-use http_server::{PeerName, ProblemResponse, read_body};
+use http_api::{ErrorCode, Problem, headers, routes::raft_rpc};
+use http_server::{Endpoint, PeerName, ProblemResponse, body_bytes_max, endpoint, read_body};
 use runtime::budget::Budget;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -23,10 +21,8 @@ use super::large_bodies::{self, LargeBodies};
 use crate::{
     kv::KvService,
     raft::{
-        Consensus,
-        config::RPC_BODY_BYTES_MAX,
-        inbound::RpcRefusal,
-        net::{PROOF_HEADER, REQUEST_HEADER, SLOWDOWN_HEADER, STARTS_HEADER, STORAGE_ID_HEADER, path},
+        Consensus, RpcRefusal,
+        net::{PROOF_HEADER, REQUEST_HEADER, SLOWDOWN_HEADER, STARTS_HEADER, STORAGE_ID_HEADER},
         wire::{Header, InstallSnapshot, Request},
     },
 };
@@ -53,26 +49,27 @@ impl<S: Send + Sync> FromRequest<S> for RpcBody {
     type Rejection = ProblemResponse;
 
     async fn from_request(request: axum::extract::Request, _state: &S) -> Result<Self, ProblemResponse> {
-        Ok(Self(read_body(request.into_body(), RPC_BODY_BYTES_MAX).await?))
+        let bytes_max = body_bytes_max(request.extensions());
+        Ok(Self(read_body(request.into_body(), bytes_max).await?))
     }
 }
 
-/// Creates the routes for node-to-node RPCs, with their body limits. `bodies` is the memory for
-/// the bodies of unverified senders.
-pub(crate) fn router(consensus: Consensus, bodies: Budget) -> Router {
-    let large = LargeBodies::of_members(consensus.clone(), bodies);
-    Router::new()
-        .route(path::APPEND_ENTRIES, post(append_entries))
-        .route(path::REQUEST_VOTE, post(request_vote))
-        .route(path::PRE_VOTE, post(pre_vote))
-        .route(path::TIMEOUT_NOW, post(timeout_now))
-        .route(path::READ_INDEX, post(read_index))
-        .route(path::HELLO, post(hello))
-        .route(path::CARD, post(card))
-        .layer(from_fn_with_state(large, large_bodies::limit))
-        // Snapshots are not limited here, because they are read only after the sender was verified.
-        .route(path::INSTALL_SNAPSHOT, post(install_snapshot))
-        .with_state(consensus)
+/// Returns the handlers of the RPCs. `bodies` is the memory for the bodies of unverified senders.
+pub(crate) fn endpoints(consensus: &Consensus, bodies: Budget) -> Vec<Endpoint<()>> {
+    let limit = from_fn_with_state(LargeBodies::of_members(consensus.clone(), bodies), large_bodies::limit);
+    let rpcs = [
+        endpoint(&raft_rpc::APPEND_ENTRIES, append_entries),
+        endpoint(&raft_rpc::REQUEST_VOTE, request_vote),
+        endpoint(&raft_rpc::PRE_VOTE, pre_vote),
+        endpoint(&raft_rpc::TIMEOUT_NOW, timeout_now),
+        endpoint(&raft_rpc::READ_INDEX, read_index),
+        endpoint(&raft_rpc::HELLO, hello),
+        endpoint(&raft_rpc::CARD, card),
+    ];
+    // Snapshots are not limited here, because they are read only after the sender was verified.
+    let snapshot = endpoint(&raft_rpc::INSTALL_SNAPSHOT, install_snapshot);
+    let all = rpcs.into_iter().map(|rpc| rpc.layer(limit.clone())).chain([snapshot]);
+    all.map(|rpc| rpc.with_state(consensus.clone())).collect()
 }
 
 async fn append_entries(State(consensus): State<Consensus>, head: RequestHead, body: RpcBody) -> Response {
@@ -105,10 +102,9 @@ async fn card(State(consensus): State<Consensus>, head: RequestHead, body: RpcBo
 }
 
 /// Creates the route for key-value commands forwarded by other nodes.
-pub(crate) fn kv_router(kv: KvService, bodies: Budget) -> Router {
+pub(crate) fn kv_endpoint(kv: KvService, bodies: Budget) -> Endpoint<()> {
     let large = LargeBodies::of_members(kv.consensus().clone(), bodies);
-    Router::new()
-        .route(path::KEY_VALUE, post(key_value))
+    endpoint(&raft_rpc::KEY_VALUE, key_value)
         .layer(from_fn_with_state(large, large_bodies::limit))
         .with_state(kv)
 }

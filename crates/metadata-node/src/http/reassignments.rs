@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{Json, extract::State};
 use http_api::{
-    ErrorCode, Problem, paths,
-    query::{ReadQuery, WriteQuery},
+    ErrorCode, Problem,
+    query::ReadQuery,
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
 };
 use http_server::{AuditNote, JsonBody};
@@ -16,20 +16,9 @@ use super::{
     params::QueryParams,
     problem_response::ApiResult,
     proposer::{Proposer, unexpected_outcome},
-    responses::{ReadProblems, WriteProblems},
 };
 
-/// Reassign partitions
-///
-/// The new replicas copy the data. After all of them are in sync, the old replicas are removed.
-/// `"replicas": null` cancels a reassignment. Each reassignment succeeds or fails independently.
-/// To check a whole plan first, send it with `dryRun`. A plan must not name a partition twice.
-#[utoipa::path(
-    post, operation_id = "reassignPartitions", path = paths::REASSIGNMENTS, tag = "topics",
-    params(WriteQuery),
-    request_body = ReassignRequest,
-    responses((status = 200, body = ReassignResponse), WriteProblems)
-)]
+/// Handles `REASSIGN_PARTITIONS`.
 pub(super) async fn post(
     proposer: Proposer,
     audit: AuditNote,
@@ -67,13 +56,7 @@ fn check_distinct(request: &ReassignRequest) -> ApiResult<()> {
     Err(Problem::new(ErrorCode::InvalidAssignment, detail).into())
 }
 
-/// List reassignments
-///
-/// Returns the reassignments that are in progress.
-#[utoipa::path(
-    get, operation_id = "listReassignments", path = paths::REASSIGNMENTS, tag = "topics", params(ReadQuery),
-    responses((status = 200, body = Vec<ReassignmentInfo>), ReadProblems)
-)]
+/// Handles `LIST_REASSIGNMENTS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,

@@ -1,5 +1,4 @@
-//! The routes with their descriptions. One table defines both the router and the OpenAPI document,
-//! so they always match.
+//! The handlers of the rows in [`http_api::routes`], and the layers that requests pass.
 
 use std::{
     convert::Infallible,
@@ -9,7 +8,7 @@ use std::{
 };
 
 use axum::{
-    Extension, Router,
+    Router,
     extract::Request,
     http::Uri,
     middleware::from_fn_with_state,
@@ -17,14 +16,13 @@ use axum::{
 };
 use common::ClusterId;
 use futures_util::future::BoxFuture;
-use http_api::{ErrorCode, Livez, Problem, ProcessRole, headers, paths, unknown_path_hint};
+use http_api::{ErrorCode, Problem, ProcessRole, headers, route::Server, routes, unknown_path_hint};
 use http_server::{
-    JsonBytesMax, LongReads, RouteTable, authorize, has_large_body, is_long_read, limit_reads,
-    method_not_allowed, only_if, path_not_found, resource,
+    LongReads, assert_complete, authorize, endpoint, has_large_body, is_long_read, limit_reads,
+    method_not_allowed, only_if, openapi_endpoint, path_not_found,
 };
 use tokio::time::Instant;
 use tower::{Layer, Service};
-use utoipa::OpenApi;
 
 use super::{
     acls,
@@ -40,70 +38,19 @@ use super::{
 };
 use crate::metrics::{Metrics, RouteMetrics};
 
-/// The maximum size of JSON bodies from users and brokers. A full batch of ISR changes is about 2
-/// MB.
-pub(super) const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
-
-/// The OpenAPI document without its paths.
-#[derive(OpenApi)]
-#[openapi(
-    paths(livez, openapi),
-    info(
-        title = "DistributedMQ metadata node",
-        description = "The control plane. All nodes serve reads from their applied state. Only the \
-                       controller accepts writes, registrations and heartbeats: other nodes respond with 503 \
-                       and name it in `X-Controller-Leader` and `X-Controller-Url`, or with 307 if you set \
-                       `?redirect=true`. The response to a write is sent after a majority has committed it \
-                       and the controller has applied it. Set `Idempotency-Key: <uuid>` to repeat a write \
-                       safely. The RPCs between nodes are not part of this API."
-    ),
-    components(schemas(Livez)),
-    tags(
-        (name = "cluster", description = "Controller, full metadata, history"),
-        (name = "topics", description = "Topics and their partitions"),
-        (name = "brokers", description = "Registration, heartbeats, and requests from brokers to the \
-                                          controller"),
-        (name = "groups", description = "Settings of consumer groups; brokers serve everything else about \
-                                         groups"),
-        (name = "access", description = "ACLs, users and quotas"),
-        (name = "key-value store", description = "Settings, counters, locks and leader election; brokers \
-                                                  forward these requests"),
-        (name = "raft", description = "The Raft quorum"),
-        (name = "health", description = "Probes and metrics"),
-    )
-)]
-struct Document;
-
-/// Check whether the process is alive
-///
-/// With `?watch=true`, the response ends only when the process ends.
-#[utoipa::path(
-    get, operation_id = "getLivez", path = paths::LIVEZ, tag = "health",
-    params(("watch" = Option<bool>, Query, description = "Keep the response open until the process ends")),
-    responses((status = 200, body = Livez))
-)]
-#[expect(dead_code, reason = "only describes a route that is served elsewhere")]
-async fn livez() {}
-
-/// Get this OpenAPI document
-#[utoipa::path(
-    get, operation_id = "getOpenapi", path = paths::OPENAPI, tag = "health",
-    responses((status = 200, description = "OpenAPI 3.1", content_type = "application/json"))
-)]
-#[expect(dead_code, reason = "only describes a route that is served elsewhere")]
-async fn openapi() {}
-
 /// Creates the router of a metadata node, without `/livez`, which the runtime serves.
 pub(crate) fn router(api: Arc<Api>, cold_routes: ColdRoutes) -> Router {
     let cluster_id = api.consensus.read(|state| state.cluster_id().clone());
-    let router = table(cold_routes, &api.metrics, cluster_id).into_router();
-    let between_nodes = raft_rpc::router(api.consensus.clone(), api.pools.raft_bodies.clone())
-        .merge(raft_rpc::kv_router(api.kv.clone(), api.pools.raft_bodies.clone()));
-    let large = LargeBodies::of_clients(&api, BODY_BYTES_MAX);
+    let endpoints = endpoints(cold_routes, &api.metrics, cluster_id);
+    let mut between_nodes = raft_rpc::endpoints(&api.consensus, api.pools.raft_bodies.clone());
+    between_nodes.push(raft_rpc::kv_endpoint(api.kv.clone(), api.pools.raft_bodies.clone()));
+    let public = routes::all().filter(|route| matches!(route.server, Server::MetadataNode | Server::Both));
+    assert_complete(public.filter(|route| **route != routes::LIVEZ), &endpoints);
+    assert_complete(routes::all().filter(|route| route.server == Server::Raft), &between_nodes);
+    let large = LargeBodies::of_clients(&api);
     let authorized = from_fn_with_state(Arc::clone(&api.authorizer), authorize);
     let forwarder = Forwarder::new(Arc::clone(&api));
     let limited = Arc::clone(&api);
-    // Adding each layer separately would make axum allocate more per request.
     let layers = (
         only_if(lineage::is_claimed, from_fn_with_state(Arc::clone(&api), lineage::check)),
         authorized.clone(),
@@ -114,114 +61,115 @@ pub(crate) fn router(api: Arc<Api>, cold_routes: ColdRoutes) -> Router {
         only_if(has_large_body, from_fn_with_state(large, large_bodies::limit)),
         only_if(is_long_read, from_fn_with_state(Arc::new(LongReads::default()), limit_reads)),
         only_if(forwarding::is_requested, from_fn_with_state(forwarder, forwarding::forward)),
-        Extension(JsonBytesMax(BODY_BYTES_MAX)),
     );
-    router
+    http_server::router(endpoints, layers)
         .with_state(api)
-        .layer(layers)
-        .merge(between_nodes.layer(authorized))
+        .merge(http_server::router(between_nodes, authorized))
         .fallback(async |uri: Uri| {
             path_not_found(&uri, &unknown_path_hint(uri.path(), ProcessRole::MetadataNode))
         })
         .method_not_allowed_fallback(method_not_allowed)
 }
 
-#[cfg(test)]
-pub(crate) fn document() -> utoipa::openapi::OpenApi {
-    table(ColdRoutes::new(), &Metrics::default(), ClusterId(String::new())).document()
-}
-
-type Resource = http_server::Resource<Arc<Api>>;
+type Endpoint = http_server::Endpoint<Arc<Api>>;
 
 /// The routes that no steady load depends on, such as those for administration.
 pub(crate) struct ColdRoutes {
-    operations: Vec<Resource>,
+    operations: Vec<Endpoint>,
     /// These have no [`RequestGuard`].
-    probes: Vec<Resource>,
+    probes: Vec<Endpoint>,
 }
 
 impl ColdRoutes {
     /// Inline, so that the cold crate that starts a node compiles these handlers.
     #[inline]
     pub(crate) fn new() -> Self {
-        let operations = vec![
-            resource!(deleted_topics::list),
-            resource!(deleted_topics::restore, deleted_topics::purge),
-            resource!(brokers::register, brokers::list),
-            resource!(brokers::get, brokers::remove),
-            resource!(broker_configs::get_cluster_configs, broker_configs::alter_cluster_configs),
-            resource!(broker_configs::get_broker_configs, broker_configs::alter_broker_configs),
-            resource!(group_configs::list),
-            resource!(group_configs::get, group_configs::alter),
-            resource!(acls::list, acls::alter),
-            resource!(users::list),
-            resource!(users::get, users::remove),
-            resource!(users::set_password),
-            resource!(users::set_credential),
-            resource!(users::delete_credential),
-            resource!(users::create_token),
-            resource!(users::delete_token),
-            resource!(users::add_role, users::remove_role),
-            resource!(quotas::list, quotas::alter),
-            resource!(would_refuse::list),
-            resource!(suspicions::post),
-            resource!(elections::post),
-            resource!(leader_epochs::post),
-            resource!(tiers::post),
-            resource!(snapshot::get),
-            resource!(reassignments::post, reassignments::list),
-            resource!(producer_ids::allocate),
-            resource!(internal_topics::create),
-            resource!(features::get, features::set),
-            resource!(history::get),
-            resource!(diff::get),
-            resource!(logs::get),
-            resource!(raft::status),
-            resource!(raft::log),
-            resource!(raft::events),
-            resource!(raft::terms),
-            resource!(members::list, members::add),
-            resource!(members::remove),
-            resource!(members::replace),
-            resource!(members::transfer),
-            resource!(kv::start_session),
-            resource!(kv::renew_session, kv::end_session),
-            resource!(kv::status),
-            resource!(kv::key_snapshot),
-            resource!(kv::raise_revision),
+        let mut operations = vec![
+            endpoint(&routes::LIST_DELETED_TOPICS, deleted_topics::list),
+            endpoint(&routes::RESTORE_TOPIC, deleted_topics::restore),
+            endpoint(&routes::PURGE_TOPIC, deleted_topics::purge),
+            endpoint(&routes::REGISTER_BROKER, brokers::register),
+            endpoint(&routes::LIST_BROKERS, brokers::list),
+            endpoint(&routes::GET_BROKER, brokers::get),
+            endpoint(&routes::REMOVE_BROKER, brokers::remove),
+            endpoint(&routes::GET_CLUSTER_BROKER_CONFIGS, broker_configs::get_cluster_configs),
+            endpoint(&routes::ALTER_CLUSTER_BROKER_CONFIGS, broker_configs::alter_cluster_configs),
+            endpoint(&routes::GET_BROKER_CONFIGS, broker_configs::get_broker_configs),
+            endpoint(&routes::ALTER_BROKER_CONFIGS, broker_configs::alter_broker_configs),
+            endpoint(&routes::LIST_GROUP_CONFIGS, group_configs::list),
+            endpoint(&routes::GET_GROUP_CONFIGS, group_configs::get),
+            endpoint(&routes::ALTER_GROUP_CONFIGS, group_configs::alter),
+            endpoint(&routes::LIST_ACLS, acls::list),
+            endpoint(&routes::ALTER_ACLS, acls::alter),
+            endpoint(&routes::LIST_USERS, users::list),
+            endpoint(&routes::GET_USER, users::get),
+            endpoint(&routes::DELETE_USER, users::remove),
+            endpoint(&routes::SET_USER_PASSWORD, users::set_password),
+            endpoint(&routes::SET_USER_CREDENTIAL, users::set_credential),
+            endpoint(&routes::DELETE_USER_CREDENTIAL, users::delete_credential),
+            endpoint(&routes::CREATE_TOKEN, users::create_token),
+            endpoint(&routes::DELETE_TOKEN, users::delete_token),
+            endpoint(&routes::ADD_ROLE, users::add_role),
+            endpoint(&routes::REMOVE_ROLE, users::remove_role),
+            endpoint(&routes::LIST_QUOTAS, quotas::list),
+            endpoint(&routes::ALTER_QUOTAS, quotas::alter),
+            endpoint(&routes::WOULD_REFUSE, would_refuse::list),
+            endpoint(&routes::SUSPECT_BROKER, suspicions::post),
+            endpoint(&routes::ELECT_LEADERS, elections::post),
+            endpoint(&routes::RAISE_LEADER_EPOCHS, leader_epochs::post),
+            endpoint(&routes::PUBLISH_TIER, tiers::post),
+            endpoint(&routes::GET_SNAPSHOT, snapshot::get),
+            endpoint(&routes::REASSIGN_PARTITIONS, reassignments::post),
+            endpoint(&routes::LIST_REASSIGNMENTS, reassignments::list),
+            endpoint(&routes::ALLOCATE_PRODUCER_IDS, producer_ids::allocate),
+            endpoint(&routes::CREATE_INTERNAL_TOPIC, internal_topics::create),
+            endpoint(&routes::GET_FEATURE_LEVEL, features::get),
+            endpoint(&routes::SET_FEATURE_LEVEL, features::set),
+            endpoint(&routes::GET_HISTORY, history::get),
+            endpoint(&routes::GET_DIFF, diff::get),
+            endpoint(&routes::GET_LOGS, logs::get),
+            endpoint(&routes::GET_RAFT_STATUS, raft::status),
+            endpoint(&routes::GET_RAFT_LOG, raft::log),
+            endpoint(&routes::GET_RAFT_EVENTS, raft::events),
+            endpoint(&routes::GET_RAFT_TERMS, raft::terms),
+            endpoint(&routes::LIST_MEMBERS, members::list),
+            endpoint(&routes::ADD_MEMBER, members::add),
+            endpoint(&routes::REMOVE_MEMBER, members::remove),
+            endpoint(&routes::REPLACE_MEMBER, members::replace),
+            endpoint(&routes::TRANSFER_LEADER, members::transfer),
         ];
-        Self { operations, probes: vec![resource!(health::readyz), resource!(health::metrics)] }
+        operations.extend(kv::cold_routes());
+        let probes = vec![
+            endpoint(&routes::READYZ, health::readyz),
+            endpoint(&routes::METRICS, health::metrics),
+            openapi_endpoint(ProcessRole::MetadataNode),
+        ];
+        Self { operations, probes }
     }
 }
 
-/// The table of all routes and their descriptions.
-fn table(cold: ColdRoutes, metrics: &Metrics, cluster_id: ClusterId) -> RouteTable<Arc<Api>> {
+/// Adds the routes that carry a steady load, and guards all operations.
+fn endpoints(cold: ColdRoutes, metrics: &Metrics, cluster_id: ClusterId) -> Vec<Endpoint> {
     let mut operations = vec![
-        resource!(controller::get),
-        resource!(cluster::get),
-        resource!(topics::create, topics::list),
-        resource!(topics::get, topics::alter, topics::delete),
-        resource!(topics::leader),
-        resource!(heartbeat::post),
-        resource!(isr::alter),
-        resource!(kv::get, kv::put, kv::add, kv::delete),
-        resource!(kv::list),
-        resource!(kv::batch),
-        resource!(kv::changes),
-        resource!(kv::stream),
+        endpoint(&routes::GET_CONTROLLER, controller::get),
+        endpoint(&routes::GET_CLUSTER, cluster::get),
+        endpoint(&routes::CREATE_TOPIC, topics::create),
+        endpoint(&routes::LIST_TOPICS, topics::list),
+        endpoint(&routes::GET_TOPIC, topics::get),
+        endpoint(&routes::ALTER_TOPIC, topics::alter),
+        endpoint(&routes::DELETE_TOPIC, topics::delete),
+        endpoint(&routes::GET_PARTITION_LEADER, topics::leader),
+        endpoint(&routes::HEARTBEAT, heartbeat::post),
+        endpoint(&routes::ALTER_ISR, isr::alter),
     ];
+    operations.extend(kv::hot_routes());
     operations.extend(cold.operations);
     let cluster_id = Arc::new(cluster_id);
-    for Resource { path, handlers, .. } in &mut operations {
-        let guard = RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics: metrics.route(path) };
-        *handlers = std::mem::take(handlers).layer(guard);
-        // The document and the metrics write the parameter as `{key}`, but the router needs a
-        // different pattern to match keys with slashes.
-        if path == paths::KV_KEY {
-            paths::KV_KEY_ROUTE.clone_into(path);
-        }
-    }
-    RouteTable::new(Document::openapi).with(operations).with(cold.probes)
+    let guarded = operations.into_iter().map(|operation| {
+        let metrics = metrics.route(operation.route().path);
+        operation.layer(RequestGuard { cluster_id: Arc::clone(&cluster_id), metrics })
+    });
+    guarded.chain(cold.probes).collect()
 }
 
 /// Wraps every operation: it refuses requests that are meant for another cluster (KAFKA-13528) and

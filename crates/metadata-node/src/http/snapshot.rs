@@ -8,18 +8,11 @@ use axum::{
     http::header,
     response::{IntoResponse as _, Response},
 };
-use http_api::{paths, query::ReadQuery};
+use http_api::query::ReadQuery;
 
-use super::{api::Api, params::QueryParams, problem_response::ApiResult, responses::ReadProblems};
+use super::{api::Api, params::QueryParams, problem_response::ApiResult};
 
-/// Get a snapshot of the metadata
-///
-/// Returns the same records as a Raft snapshot: settings, users with their password-derived keys,
-/// ACLs, quotas and topics. The first record is a header.
-#[utoipa::path(
-    get, operation_id = "getSnapshot", path = paths::SNAPSHOT, tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = Vec<serde_json::Value>), ReadProblems)
-)]
+/// Handles `GET_SNAPSHOT`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,

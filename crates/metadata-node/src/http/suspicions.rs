@@ -3,34 +3,15 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State, http::StatusCode};
-use http_api::{
-    Problem, paths,
-    query::WriteQuery,
-    suspicions::{Reporter, SuspicionRequest, SuspicionResponse},
-};
+use http_api::suspicions::{Reporter, SuspicionRequest, SuspicionResponse};
 use http_server::JsonBody;
 
-use super::{
-    api::Api, brokers::unknown_broker, problem_response::ApiResult, proposer::RequireLeader,
-    responses::WriteProblems,
-};
+use super::{api::Api, brokers::unknown_broker, problem_response::ApiResult, proposer::RequireLeader};
 
 /// The maximum logged length of each string in a report.
 const REASON_CHARS_MAX: usize = 200;
 
-/// Report a broker that may be dead
-///
-/// The controller checks the broker itself. A report alone does not fence it.
-#[utoipa::path(
-    post, operation_id = "suspectBroker", path = paths::SUSPICIONS, tag = "brokers",
-    params(WriteQuery), request_body = SuspicionRequest,
-    responses(
-        (status = 202, body = SuspicionResponse),
-        (status = 404, description = "No such broker",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `SUSPECT_BROKER`.
 pub(super) async fn post(
     State(api): State<Arc<Api>>,
     _leader: RequireLeader,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{extract::State, http::StatusCode};
-use http_api::{Problem, paths, query::WriteQuery, tiers::PublishTierRequest};
+use http_api::tiers::PublishTierRequest;
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome};
 
@@ -11,28 +11,10 @@ use super::{
     api::Api,
     problem_response::ApiResult,
     proposer::{Proposer, unexpected_outcome},
-    responses::WriteProblems,
     sender_proof::SenderProof,
 };
 
-/// Publish records in object storage
-///
-/// A partition leader updates the pointer to the partition's records in object storage, using
-/// compare-and-set.
-#[utoipa::path(
-    post, operation_id = "publishTier", path = paths::TIERS, tag = "brokers",
-    params(WriteQuery), request_body = PublishTierRequest,
-    responses(
-        (status = 204, description = "The pointer is published"),
-        (status = 403, description = "The sender is not the broker that it names",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such broker, topic or partition",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The broker does not lead the partition, or the pointer has changed",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `PUBLISH_TIER`.
 pub(super) async fn post(
     State(api): State<Arc<Api>>,
     proposer: Proposer,

@@ -15,8 +15,8 @@ use common::{
     topic_name::{CLUSTER_METADATA_TOPIC, JOBS_TOPIC},
 };
 use http_api::{
-    AlterTopicRequest, CreateTopicRequest, ErrorCode, PartitionLeader, Problem, TopicInfo, paths,
-    query::{DeleteTopicQuery, ReadQuery, WriteQuery},
+    AlterTopicRequest, CreateTopicRequest, ErrorCode, PartitionLeader, Problem,
+    query::{DeleteTopicQuery, ReadQuery},
     topics::TopicRef,
 };
 use http_server::JsonBody;
@@ -32,24 +32,9 @@ use super::{
     params::{PathParams, QueryParams},
     problem_response::{ApiResult, ProblemResponse},
     proposer::{Proposer, unexpected_outcome},
-    responses::{ReadProblems, WriteProblems},
 };
 
-/// Create a topic
-///
-/// The response is sent after a majority has committed the topic and the controller has applied it.
-#[utoipa::path(
-    post, operation_id = "createTopic", path = paths::TOPICS, tag = "topics",
-    params(WriteQuery), request_body = CreateTopicRequest,
-    responses(
-        (status = 201, body = TopicInfo),
-        (status = 403, description = "Internal topic",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The topic exists",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `CREATE_TOPIC`.
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     proposer: Proposer,
@@ -96,13 +81,7 @@ pub(super) async fn create(
     topic_response(proposer.propose(command).await?.0, StatusCode::CREATED, &permissions)
 }
 
-/// List all topics
-///
-/// The topics are sorted by name and include their partitions.
-#[utoipa::path(
-    get, operation_id = "listTopics", path = paths::TOPICS, tag = "topics", params(ReadQuery),
-    responses((status = 200, body = Vec<TopicInfo>), ReadProblems)
-)]
+/// Handles `LIST_TOPICS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     permissions: Permissions,
@@ -120,17 +99,7 @@ pub(super) async fn list(
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
-/// Get a topic
-#[utoipa::path(
-    get, operation_id = "getTopic", path = paths::TOPIC, tag = "topics",
-    params(ReadQuery, ("name" = String, Path)),
-    responses(
-        (status = 200, body = TopicInfo),
-        (status = 404, description = "No such topic",
-         body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_TOPIC`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     permissions: Permissions,
@@ -143,23 +112,7 @@ pub(super) async fn get(
     Ok(Json(visible_parts(&topic, &permissions)).into_response())
 }
 
-/// Alter a topic
-///
-/// Adds partitions and changes settings. The number of partitions cannot decrease. `null` resets a
-/// setting to its default.
-#[utoipa::path(
-    patch, operation_id = "alterTopic", path = paths::TOPIC, tag = "topics",
-    params(WriteQuery, ("name" = String, Path)),
-    request_body = AlterTopicRequest,
-    responses(
-        (status = 200, body = TopicInfo),
-        (status = 403, description = "Internal topic",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such topic",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `ALTER_TOPIC`.
 pub(super) async fn alter(
     proposer: Proposer,
     permissions: Permissions,
@@ -182,22 +135,7 @@ pub(super) async fn alter(
     topic_response(proposer.propose(command).await?.0, StatusCode::OK, &permissions)
 }
 
-/// Delete a topic
-///
-/// Without `purge`, the topic can be restored until its `deletion.retention.ms` has elapsed.
-/// The response is sent once each broker has applied the deletion or is fenced.
-#[utoipa::path(
-    delete, operation_id = "deleteTopic", path = paths::TOPIC, tag = "topics",
-    params(DeleteTopicQuery, ("name" = String, Path)),
-    responses(
-        (status = 204, description = "The topic was deleted"),
-        (status = 403, description = "Internal topic, or the topic has `deletion.protection=true`",
-         body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "No such topic",
-         body = Problem, content_type = "application/problem+json"),
-        WriteProblems,
-    )
-)]
+/// Handles `DELETE_TOPIC`.
 pub(super) async fn delete(
     State(api): State<Arc<Api>>,
     permissions: Permissions,
@@ -222,19 +160,7 @@ pub(super) async fn delete(
     }
 }
 
-/// Get the leader of a partition
-///
-/// Responds with 503 `LEADER_NOT_AVAILABLE` while the partition has no leader.
-#[utoipa::path(
-    get, operation_id = "getPartitionLeader", path = paths::PARTITION_LEADER, tag = "topics",
-    params(ReadQuery, ("name" = String, Path), ("partition" = PartitionId, Path)),
-    responses(
-        (status = 200, body = PartitionLeader),
-        (status = 404, description = "No such topic or partition",
-         body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_PARTITION_LEADER`.
 pub(super) async fn leader(
     State(api): State<Arc<Api>>,
     PathParams((name, partition)): PathParams<(String, PartitionId)>,

@@ -12,8 +12,8 @@ use access::{
 use axum::{Json, extract::State, http::StatusCode};
 use common::PrincipalName;
 use http_api::{
-    ErrorCode, Problem, paths,
-    query::{ReadQuery, WriteQuery},
+    ErrorCode, Problem,
+    query::ReadQuery,
     users::{
         CreateTokenRequest, CreateTokenResponse, CredentialDeleted, Password, RolesChanged,
         SetCredentialRequest, SetPasswordRequest, SetPasswordResponse, UserInfo,
@@ -30,16 +30,11 @@ use super::{
     params::{PathParams, QueryParams},
     problem_response::ApiResult,
     proposer::Proposer,
-    responses::{ReadProblems, WriteProblems},
 };
 
 const MS_PER_DAY: u64 = 24 * 60 * 60 * 1_000;
 
-/// List users with passwords, API tokens or roles
-#[utoipa::path(
-    get, operation_id = "listUsers", path = paths::USERS, tag = "access", params(ReadQuery),
-    responses((status = 200, body = Vec<UserInfo>), ReadProblems)
-)]
+/// Handles `LIST_USERS`.
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -51,17 +46,7 @@ pub(super) async fn list(
     Ok(Json(api.consensus.read(users)))
 }
 
-/// Get a user
-#[utoipa::path(
-    get, operation_id = "getUser", path = paths::USER, tag = "access",
-    params(ReadQuery, ("user" = String, Path, description = "The name without `User:`")),
-    responses(
-        (status = 200, body = UserInfo),
-        (status = 404, description = "The user has neither a password nor a token",
-         body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_USER`.
 pub(super) async fn get(
     State(api): State<Arc<Api>>,
     PathParams(user): PathParams<String>,
@@ -75,16 +60,7 @@ pub(super) async fn get(
     found.map(Json).ok_or_else(|| Rejection::UnknownCredential { detail: detail() }.into())
 }
 
-/// Set the password of a user
-///
-/// The user can then log in with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN. Without `password`, the
-/// controller generates a password with 128 random bits and returns it once.
-#[utoipa::path(
-    put, operation_id = "setUserPassword", path = paths::USER_PASSWORD, tag = "access",
-    params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
-    request_body = SetPasswordRequest,
-    responses((status = 200, body = SetPasswordResponse), WriteProblems)
-)]
+/// Handles `SET_USER_PASSWORD`.
 pub(super) async fn set_password(
     proposer: Proposer,
     PathParams(user): PathParams<String>,
@@ -114,16 +90,7 @@ pub(super) async fn set_password(
     Ok(Json(SetPasswordResponse { password: generated, metadata_version }))
 }
 
-/// Set the password of a user for one mechanism
-///
-/// The request contains the keys that were derived from the password. Brokers use this operation
-/// for Kafka's `AlterUserScramCredentials`.
-#[utoipa::path(
-    put, operation_id = "setUserCredential", path = paths::USER_CREDENTIALS, tag = "access",
-    params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
-    request_body = SetCredentialRequest,
-    responses((status = 200, body = SetPasswordResponse), WriteProblems)
-)]
+/// Handles `SET_USER_CREDENTIAL`.
 pub(super) async fn set_credential(
     proposer: Proposer,
     PathParams(user): PathParams<String>,
@@ -135,16 +102,7 @@ pub(super) async fn set_credential(
     Ok(Json(SetPasswordResponse { password: None, metadata_version }))
 }
 
-/// Delete the password of a user for one mechanism
-#[utoipa::path(
-    delete, operation_id = "deleteUserCredential", path = paths::USER_CREDENTIAL, tag = "access",
-    params(
-        WriteQuery,
-        ("user" = String, Path, description = "The name without `User:`"),
-        ("mechanism" = ScramMechanism, Path),
-    ),
-    responses((status = 200, body = CredentialDeleted), WriteProblems)
-)]
+/// Handles `DELETE_USER_CREDENTIAL`.
 pub(super) async fn delete_credential(
     proposer: Proposer,
     PathParams((user, mechanism)): PathParams<(String, ScramMechanism)>,
@@ -152,14 +110,7 @@ pub(super) async fn delete_credential(
     delete(proposer, &user, UserChange::DeletePassword { mechanism }).await
 }
 
-/// Delete a user
-///
-/// Deletes all of the user's passwords, API tokens and roles. The user's ACLs are kept.
-#[utoipa::path(
-    delete, operation_id = "deleteUser", path = paths::USER, tag = "access",
-    params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
-    responses((status = 200, body = CredentialDeleted), WriteProblems)
-)]
+/// Handles `DELETE_USER`.
 pub(super) async fn remove(
     proposer: Proposer,
     PathParams(user): PathParams<String>,
@@ -167,16 +118,7 @@ pub(super) async fn remove(
     delete(proposer, &user, UserChange::Delete).await
 }
 
-/// Create an API token
-///
-/// The token serves as a SASL PLAIN password for Kafka clients and as an `Authorization: Bearer`
-/// token. It is returned only once.
-#[utoipa::path(
-    post, operation_id = "createToken", path = paths::USER_TOKENS, tag = "access",
-    params(WriteQuery, ("user" = String, Path, description = "The name without `User:`")),
-    request_body = CreateTokenRequest,
-    responses((status = 201, body = CreateTokenResponse), WriteProblems)
-)]
+/// Handles `CREATE_TOKEN`.
 pub(super) async fn create_token(
     proposer: Proposer,
     PathParams(user): PathParams<String>,
@@ -196,16 +138,7 @@ pub(super) async fn create_token(
     Ok((StatusCode::CREATED, Json(CreateTokenResponse { token, expires_at, metadata_version })))
 }
 
-/// Delete an API token
-#[utoipa::path(
-    delete, operation_id = "deleteToken", path = paths::USER_TOKEN, tag = "access",
-    params(
-        WriteQuery,
-        ("user" = String, Path, description = "The name without `User:`"),
-        ("token" = String, Path, description = "The name of the token"),
-    ),
-    responses((status = 200, body = CredentialDeleted), WriteProblems)
-)]
+/// Handles `DELETE_TOKEN`.
 pub(super) async fn delete_token(
     proposer: Proposer,
     PathParams((user, token_name)): PathParams<(String, String)>,
@@ -213,19 +146,7 @@ pub(super) async fn delete_token(
     delete(proposer, &user, UserChange::DeleteToken { token_name }).await
 }
 
-/// Grant a role to a user
-///
-/// ACLs for `Role:<role>` then apply to the user. Users who log in with a certificate or an OIDC
-/// token can have roles, too.
-#[utoipa::path(
-    put, operation_id = "addRole", path = paths::USER_ROLE, tag = "access",
-    params(
-        WriteQuery,
-        ("user" = String, Path, description = "The name without `User:`"),
-        ("role" = String, Path, description = "The name without `Role:`"),
-    ),
-    responses((status = 200, body = RolesChanged), WriteProblems)
-)]
+/// Handles `ADD_ROLE`.
 pub(super) async fn add_role(
     proposer: Proposer,
     PathParams((user, role)): PathParams<(String, String)>,
@@ -234,16 +155,7 @@ pub(super) async fn add_role(
     change_roles(proposer, &user, change).await
 }
 
-/// Revoke a role from a user
-#[utoipa::path(
-    delete, operation_id = "removeRole", path = paths::USER_ROLE, tag = "access",
-    params(
-        WriteQuery,
-        ("user" = String, Path, description = "The name without `User:`"),
-        ("role" = String, Path, description = "The name without `Role:`"),
-    ),
-    responses((status = 200, body = RolesChanged), WriteProblems)
-)]
+/// Handles `REMOVE_ROLE`.
 pub(super) async fn remove_role(
     proposer: Proposer,
     PathParams((user, role)): PathParams<(String, String)>,

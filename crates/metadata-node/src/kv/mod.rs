@@ -5,6 +5,7 @@
 //! | `service` | [`KvService`]: the interface for the REST handlers and for other nodes |
 //! | `lane`, `window` | limit the proposals of the store, so that the metadata hardly waits |
 //! | `forward` | sends commands to the controller and repeats them during a failover |
+//! | `messages` | the forwarded commands and their results |
 //! | `freshness` | proves how old the applied state is at most |
 //! | `expiry` | ends sessions and keys, on the controller |
 //!
@@ -15,8 +16,9 @@ mod expiry;
 mod forward;
 mod freshness;
 mod lane;
+mod messages;
 mod service;
 mod window;
 
-pub(crate) use forward::{ForwardedCommand, ForwardedResult};
+pub(crate) use messages::{ForwardedCommand, ForwardedResult};
 pub(crate) use service::{KvService, ReadRequirements, StateError, Turn};

@@ -9,6 +9,7 @@ use runtime::{
     Shutdown, Tasks,
     budget::{Budget, KeyedSemaphore},
     clock,
+    memory::MemoryShare,
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, watch},
@@ -17,11 +18,11 @@ use tokio::{
 
 use super::{
     expiry::Expiry,
-    forward::{ForwardedCommand, ForwardedResult},
     freshness::Freshness,
     lane::Lane,
+    messages::{ForwardedCommand, ForwardedResult},
 };
-use crate::raft::{Consensus, LeaderHint, ProposeError, ReadError, inbound::RpcRefusal, wire::Header};
+use crate::raft::{Consensus, LeaderHint, ProposeError, ReadError, RpcRefusal, wire::Header};
 
 /// A request's turn to create a key. Dropping it ends the turn.
 pub(crate) type Turn = OwnedSemaphorePermit;
@@ -118,6 +119,12 @@ impl KvService {
         }
         match command {
             ForwardedCommand::Propose(proposal) => {
+                let bytes_max = MemoryShare::Keys.bytes();
+                if let Some(refusal) =
+                    self.consensus().read_keys(|kv, _| kv.refusal_for_memory(&proposal, bytes_max))
+                {
+                    return ForwardedResult::Decided(refusal);
+                }
                 // Remembered requests expire based on this timestamp, so it always comes from the
                 // controller's clock.
                 let proposal = KvProposal { time_ms: clock::unix_ms(), ..proposal };

@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use common::Broker;
-use http_api::{Livez, paths};
+use http_api::{Livez, routes};
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, PeerWatch, PeerWatchOptions};
 use metadata_core::{Command, Proposal};
 use runtime::clock;
-use settings::services_json::BrokerEntry;
+use settings::services_json::{BrokerEntry, BrokerTimings};
 
 use super::{
     probe::{ProbeResult, probe},
@@ -24,13 +24,7 @@ const PROBE_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 /// The configuration of the controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ControllerConfig {
-    /// A broker is fenced if it sends no heartbeat for this long.
-    pub(crate) session_timeout: Duration,
-    /// How often leadership is moved back to the preferred leaders. Zero disables this.
-    pub(crate) leader_rebalance: Duration,
-    /// How long a preferred leader must be reachable and in sync before it leads again. `None`
-    /// selects the default for each broker.
-    pub(crate) leader_return_delay: Option<Duration>,
+    pub(crate) timings: BrokerTimings,
     /// The brokers in `services.json`. A new cluster contains them even before they register.
     pub(crate) configured_brokers: Vec<BrokerEntry>,
     /// New topics that ask for more replicas get this many. Only `dmq dev` sets it.
@@ -55,7 +49,7 @@ impl LeaderContext {
             ..HttpOptions::default()
         };
         Self {
-            sessions: SessionTracker::new(config.session_timeout, consensus.session_clock()),
+            sessions: SessionTracker::new(config.timings.session_timeout, consensus.session_clock()),
             consensus,
             metrics,
             http: HttpClient::new(http_options),
@@ -66,13 +60,13 @@ impl LeaderContext {
 
     /// Probes the address of `broker` to check whether the registered process is still running.
     pub(super) async fn probe(&self, broker: &Broker) -> ProbeResult {
-        let timeout = PROBE_TIMEOUT_MAX.min(self.config.session_timeout / 2);
+        let timeout = PROBE_TIMEOUT_MAX.min(self.config.timings.session_timeout / 2);
         probe(&self.http, broker, timeout).await
     }
 
     /// Requests the identity of the process at this URL.
     pub(super) async fn livez(&self, url: &str) -> Option<Livez> {
-        let url = format!("{url}{}", paths::LIVEZ);
+        let url = format!("{url}{}", routes::LIVEZ.path);
         let response = self.http.send(HttpRequest::get(url).timeout(PROBE_TIMEOUT_MAX)).await.ok()?;
         response.json().ok()
     }

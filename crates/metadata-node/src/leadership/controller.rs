@@ -85,7 +85,7 @@ impl Controller {
     }
 
     pub(crate) fn session_timeout(&self) -> Duration {
-        self.context.config.session_timeout
+        self.context.config.timings.session_timeout
     }
 
     /// Records that a broker has asked to shut down. Returns all brokers that have asked. A request
@@ -166,7 +166,7 @@ impl Controller {
         self.context.sessions.start_term(term, &self.context.consensus);
         let silence = self.context.sessions.silence_of(previous.broker_id);
         if previous.status == BrokerStatus::Offline
-            || silence.is_some_and(|silence| silence >= self.context.config.session_timeout)
+            || silence.is_some_and(|silence| silence >= self.context.config.timings.session_timeout)
         {
             return true;
         }

@@ -109,10 +109,10 @@ impl LeaderTerm {
         context.sessions.start_term(hint.term, &context.consensus);
         context.metrics.controller.terms_led.inc();
         tracing::info!(event = "controller.elected", term = %hint.term, "this node is now the controller");
-        let interval = context.config.leader_rebalance;
+        let interval = context.config.timings.leader_rebalance;
         Self {
             next_rebalance: (!interval.is_zero()).then(|| Instant::now() + interval),
-            leader_return: LeaderReturn::new(context.config.leader_return_delay),
+            leader_return: LeaderReturn::new(context.config.timings.leader_return_delay),
             context,
             term: hint.term,
             watched: BTreeMap::new(),
@@ -162,7 +162,7 @@ impl LeaderTerm {
     /// Does everything that is due, and returns the time of the next step.
     fn step(&mut self) -> Instant {
         let now = Instant::now();
-        let session_timeout = self.context.config.session_timeout;
+        let session_timeout = self.context.config.timings.session_timeout;
         if now.duration_since(self.last_step) > session_timeout / 2 {
             // Brokers that gave up on this node look for a controller only every few seconds, so
             // announce it again.
@@ -214,7 +214,7 @@ impl LeaderTerm {
         for registration in expired {
             if !self.fencing.contains(&registration) && self.to_fence.insert(registration) {
                 self.context.metrics.controller.fenced_silent.inc();
-                let session_ms = clock::as_ms(self.context.config.session_timeout);
+                let session_ms = clock::as_ms(self.context.config.timings.session_timeout);
                 let (broker, epoch) = registration;
                 tracing::warn!(
                     event = "broker.silent",
@@ -315,7 +315,7 @@ impl LeaderTerm {
     }
 
     fn schedule_rebalance(&mut self) {
-        let regular = Instant::now() + self.context.config.leader_rebalance;
+        let regular = Instant::now() + self.context.config.timings.leader_rebalance;
         self.next_rebalance = Some(self.leader_return.next_due().map_or(regular, |due| due.min(regular)));
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common::Broker;
-use http_api::{Livez, paths};
+use http_api::{Livez, routes};
 use metadata_client::{HttpClient, HttpError, HttpRequest};
 
 /// The result of a probe of one process.
@@ -20,7 +20,8 @@ pub(super) enum ProbeResult {
 
 /// Checks whether the process that registered as `broker` runs at its address.
 pub(super) async fn probe(http: &HttpClient, broker: &Broker, timeout: Duration) -> ProbeResult {
-    let send = || http.send(HttpRequest::get(format!("{}{}", broker.url(), paths::LIVEZ)).timeout(timeout));
+    let send =
+        || http.send(HttpRequest::get(format!("{}{}", broker.url(), routes::LIVEZ.path)).timeout(timeout));
     let mut response = send().await;
     // An existing connection may simply break when the process ends. Retry, because only a new
     // connection is refused.

@@ -83,7 +83,7 @@ pub(super) async fn check_once(
 /// Whether a refused connection, or a response from another process, proves that the process has
 /// ended.
 fn is_conclusive(context: &LeaderContext, broker: &Broker, seen_alive: &SeenAlive) -> bool {
-    let silence_min = context.config.session_timeout / SILENT_FRACTION;
+    let silence_min = context.config.timings.session_timeout / SILENT_FRACTION;
     seen_alive.get()
         || context.sessions.silence_of(broker.broker_id).is_none_or(|silence| silence >= silence_min)
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use common::{Broker, BrokerId, BrokerStatus, FaultPoint, MetadataVersion, Term};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use http_api::{MetadataPush, UpdateType, paths};
+use http_api::{MetadataPush, UpdateType, routes};
 use metadata_client::HttpRequest;
 use runtime::clock;
 use tokio::time::Instant;
@@ -126,7 +126,7 @@ impl MetadataPushes {
             controller_term: self.term,
             timestamp: clock::unix_ms(),
         };
-        let url = format!("{}{}", broker.url(), paths::STORAGE_METADATA);
+        let url = format!("{}{}", broker.url(), routes::PUSH_METADATA.path);
         let request = HttpRequest::post_json(url, &push).timeout(PUSH_TIMEOUT);
         let http = context.http.clone();
         let id = broker.broker_id;

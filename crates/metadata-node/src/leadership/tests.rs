@@ -10,12 +10,12 @@ use axum::{
     routing::post,
 };
 use common::{BrokerId, BrokerStatus, IncarnationId};
-use http_api::{ErrorCode, Livez, MetadataPush, ProcessRole, PushAck, UpdateType, paths};
+use http_api::{ErrorCode, Livez, MetadataPush, ProcessRole, PushAck, UpdateType, routes};
 use http_server::{HttpLimits, KnownHosts};
 use metadata_core::Event;
 use runtime::Tasks;
 use serde_json::json;
-use settings::services_json::ClusterConfig;
+use settings::services_json::{BrokerTimings, ClusterConfig};
 use testkit::{Network, with_network};
 use tokio::{
     sync::watch,
@@ -64,7 +64,7 @@ impl FakeBroker {
             max_feature_level: Some(SUPPORTED_LEVEL),
         };
         let router = Router::new()
-            .route(paths::STORAGE_METADATA, post(receive_push))
+            .route(routes::PUSH_METADATA.path, post(receive_push))
             .with_state((BrokerId(id), Arc::new(sender)))
             .merge(http_server::livez(&tasks, livez))
             .layer(from_fn(move |request: Request, next: Next| {
@@ -272,10 +272,10 @@ fn suspicion_of_a_live_broker_does_not_fence_it() {
         broker.register(&node).await;
         broker.watched().await;
         let suspicion = json!({"suspect": 101, "reporter": 102, "reason": "connection reset"});
-        let answer = node.post(paths::SUSPICIONS, &suspicion).await.expect_status(202);
+        let answer = node.post(routes::SUSPECT_BROKER.path, &suspicion).await.expect_status(202);
         assert_eq!(answer["checking"], true);
         // Further reports do not cause another check within a short time.
-        let answer = node.post(paths::SUSPICIONS, &suspicion).await.expect_status(202);
+        let answer = node.post(routes::SUSPECT_BROKER.path, &suspicion).await.expect_status(202);
         assert_eq!(answer["checking"], false);
         // The same task processes this registration after the check.
         let mut other = FakeBroker::start(102, 0).await;
@@ -414,9 +414,11 @@ fn next_controller_does_not_add_removed_brokers() {
         let node = TestNode::leading_with(LONG).await;
         let start_controller = |brokers| {
             let config = ControllerConfig {
-                session_timeout: LONG,
-                leader_rebalance: Duration::ZERO,
-                leader_return_delay: None,
+                timings: BrokerTimings {
+                    session_timeout: LONG,
+                    leader_rebalance: Duration::ZERO,
+                    ..BrokerTimings::default()
+                },
                 configured_brokers: ClusterConfig::local(1, brokers).brokers,
                 replication_factor_cap: None,
             };

@@ -39,6 +39,7 @@ use uuid::Uuid;
 
 use super::{
     consensus::{Consensus, ConsensusInner},
+    error::describe_lost_database,
     types::{Member, RaftId},
     wire::{DatabaseFacts, Hello, MemberStatus, NodeCard},
 };
@@ -69,14 +70,6 @@ pub(crate) enum Admission {
     Participate,
     /// The database has received a new Raft id. openraft cannot change the id of a running core.
     Restart,
-}
-
-/// Describes a node that waits to be replaced.
-pub(super) fn describe_lost_database(id: NodeId) -> String {
-    format!(
-        "this node has lost its database, and with it its votes and acknowledged entries. Run `dmq raft \
-         members replace {id}` to make it a voter again, or start it with its previous database"
-    )
 }
 
 /// Why this node must not participate.

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use http_api::routes::raft_rpc::APPEND_ENTRIES;
 use openraft::{Config, SnapshotPolicy};
 use runtime::clock;
 
@@ -12,9 +13,8 @@ pub(crate) const COMMAND_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// log adapter reads at most this much for replication.
 pub(crate) const APPEND_BYTES_MAX: usize = 1024 * 1024;
 
-/// The maximum body size for RPCs other than snapshots: one full AppendEntries, including JSON
-/// overhead.
-pub(crate) const RPC_BODY_BYTES_MAX: usize = 2 * (COMMAND_BYTES_MAX + APPEND_BYTES_MAX);
+// The route must accept one full AppendEntries, including the overhead of JSON.
+const _: () = assert!(APPEND_ENTRIES.cost.body_bytes_max >= 2 * (COMMAND_BYTES_MAX + APPEND_BYTES_MAX));
 
 /// The maximum number of entries in one AppendEntries.
 const APPEND_ENTRIES_MAX: u64 = 300;

@@ -24,9 +24,9 @@ use tokio::sync::watch;
 
 use super::{
     LeaderHint, LogEntryView, RaftStatus, ReadError, Role,
-    admission::describe_lost_database,
     bounds::KnownTerm,
     elections::ElectionLog,
+    error::describe_lost_database,
     identity::NodeIdentity,
     machine::{ApplyProgress, StateHandle, StateMachine},
     metrics::RaftMetrics,

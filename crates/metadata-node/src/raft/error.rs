@@ -1,9 +1,10 @@
-//! Errors of requests to the quorum. A rejection by the state machine is not one of them; it is a
-//! valid outcome.
+//! Errors of requests to the quorum and of RPCs between its nodes. A rejection by the state machine
+//! is not one of them; it is a valid outcome.
 
 use common::NodeId;
+use uuid::Uuid;
 
-use super::LeaderHint;
+use super::{LeaderHint, bounds::OutOfBounds, identity::MisdirectedRequest, types::RaftId, wire::WireError};
 
 /// Why a proposal failed, or why its outcome is unknown.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -78,4 +79,59 @@ pub(crate) enum MembershipError {
     /// The node is shutting down, or its Raft core has stopped.
     #[error("the node is shutting down")]
     ShuttingDown,
+}
+
+/// Why an RPC did not reach Raft.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RpcRefusal {
+    /// The request is addressed to a different node.
+    #[error(transparent)]
+    Misdirected(#[from] MisdirectedRequest),
+    /// The sender was removed or replaced, and its Raft id cannot become a member again.
+    #[error("node {0} was removed from the quorum, or its database was replaced")]
+    Removed(RaftId),
+    /// The sender's database differs from the recorded one.
+    #[error(
+        "node {id} uses database {found}, but the quorum has recorded {known}: the node has lost its votes \
+         and acknowledged entries. Give it an empty database, and run `dmq raft members replace {id}`"
+    )]
+    ForeignStorage {
+        id: NodeId,
+        /// The storage id that the quorum has recorded.
+        known: Uuid,
+        /// The storage id in the request.
+        found: Uuid,
+    },
+    /// The process at the sender's address does not confirm the request.
+    #[error(
+        "the request names node {0} as its sender, but does not come from the process at that node's \
+         address. If the node has moved, or was added while this node was away, set its address in this \
+         node's services.json"
+    )]
+    UnverifiedSender(NodeId),
+    /// The request contains a number that a correct node would never send.
+    #[error(transparent)]
+    OutOfBounds(#[from] OutOfBounds),
+    /// This node cannot store anything at present.
+    #[error("{0}")]
+    Storage(String),
+    #[error("this node has not been admitted to the quorum yet")]
+    NotAdmitted,
+    /// The request's content is invalid.
+    #[error(transparent)]
+    Malformed(#[from] WireError),
+    /// The snapshot is damaged, or the transfer was interrupted.
+    #[error("cannot receive the snapshot: {0}")]
+    Snapshot(std::io::Error),
+    /// The Raft core has stopped.
+    #[error("this node is shutting down")]
+    Stopped,
+}
+
+/// Describes a node that waits to be replaced.
+pub(super) fn describe_lost_database(id: NodeId) -> String {
+    format!(
+        "this node has lost its database, and with it its votes and acknowledged entries. Run `dmq raft \
+         members replace {id}` to make it a voter again, or start it with its previous database"
+    )
 }

@@ -125,7 +125,7 @@ async fn elect_early(consensus: &Consensus, hint: &LeaderHint, leader: &LeaderAd
         %lost,
         "the leader's process has ended; starting an election"
     );
-    consensus.inner.raft_metrics.add_early_elections(1);
+    consensus.inner.raft_metrics.early_elections.inc();
     let elected =
         |now: &LeaderHint| now.leader.is_some() && (now.term, &now.leader) != (hint.term, &hint.leader);
     let timers = &consensus.inner.timers;

@@ -1,7 +1,7 @@
 //! RPCs from other nodes: they are checked, converted and passed to openraft.
 
 use bytes::Bytes;
-use common::{CollectTree, NodeId, Term};
+use common::{CollectTree, Term};
 use futures_util::Stream;
 use http_api::raft::RaftEventKind;
 use openraft::{
@@ -11,64 +11,17 @@ use openraft::{
 use uuid::Uuid;
 
 use super::{
+    RpcRefusal,
     bounds::{self, OutOfBounds},
     consensus::{Consensus, ConsensusInner},
-    identity::MisdirectedRequest,
     machine::SnapshotData,
-    types::{LogId, RaftId, TypeConfig, Vote, find_member},
+    types::{LogId, TypeConfig, Vote, find_member},
     wire::{
         AppendEntries, AppendResponse, CardRequest, DatabaseFacts, Header, Hello, InstallSnapshot,
         MemberStatus, NodeCard, ReadIndexResponse, SnapshotResponse, TransferLeader, TransferResponse,
         VoteRequest, VoteResponse, WIRE_VERSION, WireError, WireLogId, WireVote,
     },
 };
-
-/// Why an RPC did not reach Raft.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum RpcRefusal {
-    /// The request is addressed to a different node.
-    #[error(transparent)]
-    Misdirected(#[from] MisdirectedRequest),
-    /// The sender was removed or replaced, and its Raft id cannot become a member again.
-    #[error("node {0} was removed from the quorum, or its database was replaced")]
-    Removed(RaftId),
-    /// The sender's database differs from the recorded one.
-    #[error(
-        "node {id} uses database {found}, but the quorum has recorded {known}: the node has lost its votes \
-         and acknowledged entries. Give it an empty database, and run `dmq raft members replace {id}`"
-    )]
-    ForeignStorage {
-        id: NodeId,
-        /// The storage id that the quorum has recorded.
-        known: Uuid,
-        /// The storage id in the request.
-        found: Uuid,
-    },
-    /// The process at the sender's address does not confirm the request.
-    #[error(
-        "the request names node {0} as its sender, but does not come from the process at that node's \
-         address. If the node has moved, or was added while this node was away, set its address in this \
-         node's services.json"
-    )]
-    UnverifiedSender(NodeId),
-    /// The request contains a number that a correct node would never send.
-    #[error(transparent)]
-    OutOfBounds(#[from] OutOfBounds),
-    /// This node cannot store anything at present.
-    #[error("{0}")]
-    Storage(String),
-    #[error("this node has not been admitted to the quorum yet")]
-    NotAdmitted,
-    /// The request's content is invalid.
-    #[error(transparent)]
-    Malformed(#[from] WireError),
-    /// The snapshot is damaged, or the transfer was interrupted.
-    #[error("cannot receive the snapshot: {0}")]
-    Snapshot(std::io::Error),
-    /// The Raft core has stopped.
-    #[error("this node is shutting down")]
-    Stopped,
-}
 
 impl Consensus {
     /// The id of this node's database. Every response contains it.
@@ -262,7 +215,7 @@ impl Consensus {
             .install_full_snapshot(head.vote.into(), snapshot)
             .await
             .map_err(|_| RpcRefusal::Stopped)?;
-        self.inner.raft_metrics.add_snapshots_installed(1);
+        self.inner.raft_metrics.snapshots_installed.inc();
         tracing::info!(
             event = "raft.snapshot_installed",
             leader = %header.from.node(),
@@ -300,7 +253,7 @@ impl ConsensusInner {
             refused => refused,
         };
         if let Err(refusal) = &checked {
-            self.raft_metrics.add_rpcs_refused(1);
+            self.raft_metrics.rpcs_refused.inc();
             tracing::debug!(event = "raft.rpc_refused", from = %header.from, %refusal);
         }
         checked

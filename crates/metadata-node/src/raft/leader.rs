@@ -77,7 +77,7 @@ async fn run(watcher: LeaderWatcher, hints: watch::Sender<LeaderHint>, stop: Sto
             progress.clear();
         }
         if changed && let Some(leader) = &hint.leader {
-            raft_metrics.add_leader_changes(1);
+            raft_metrics.leader_changes.inc();
             tracing::info!(
                 event = "raft.leader",
                 leader = %leader.id,

@@ -21,7 +21,7 @@ use openraft::{
     EntryPayload as Payload, OptionalSend,
     storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage},
 };
-use runtime::lock::abort_if_poisoned;
+use runtime::{lock::abort_if_poisoned, memory::MemoryShare};
 use serde_json::value::to_raw_value;
 
 use super::{
@@ -36,9 +36,6 @@ use crate::store::{
 /// The maximum size of the entries in one AppendEntries. A single larger entry is sent alone:
 /// otherwise the follower would never catch up.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// The maximum size of the durable entries that are kept in memory for replication and for the
-/// state machine.
-const TAIL_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of rows that are read from SQL at once.
 const READ_ROWS: usize = 256;
 
@@ -74,7 +71,7 @@ impl LogStore {
             purged: opened.purged.map(log_id),
             first: opened.first_index,
             last: opened.last_log.map(log_id),
-            tail: Tail::new(TAIL_BYTES_MAX),
+            tail: Tail::new(MemoryShare::RaftTail.bytes()),
             appends: 0,
         };
         let known_term = Arc::new(KnownTerm::new(opened.highest_term));
@@ -315,7 +312,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-fn position(id: LogId) -> LogPosition {
+/// Converts a log id to the store's representation.
+pub(super) fn position(id: LogId) -> LogPosition {
     LogPosition { term: id.committed_leader_id().term, index: id.index }
 }
 

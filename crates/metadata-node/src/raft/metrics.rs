@@ -1,82 +1,95 @@
-//! The metrics of the Raft layer. `crate::metrics` exposes them.
+//! The metrics of the Raft layer.
 
 use std::{
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
+use runtime::metrics::{Counter, Scrape};
 use tokio::time::Instant;
 
 /// The length of one sample window. Rates cover one to two windows, like Kafka's with their default
 /// settings (`metrics.sample.window.ms`, `metrics.num.samples`).
 const WINDOW: Duration = Duration::from_secs(30);
 
-/// Counters since the process started, and the recent rates. The counters use relaxed ordering,
-/// because each is read independently.
+/// Counters since the process started, and the recent rates.
 #[derive(Debug, Default)]
 pub(crate) struct RaftMetrics {
-    proposals: AtomicU64,
-    proposals_unknown: AtomicU64,
-    commit_micros: AtomicU64,
-    leader_changes: AtomicU64,
-    early_elections: AtomicU64,
-    rpcs_refused: AtomicU64,
-    snapshots_installed: AtomicU64,
-    unclean_elections: AtomicU64,
+    proposals: Counter,
+    pub(super) proposals_unknown: Counter,
+    commit_micros: Counter,
+    pub(super) leader_changes: Counter,
+    pub(super) early_elections: Counter,
+    pub(super) rpcs_refused: Counter,
+    pub(super) snapshots_installed: Counter,
+    pub(super) unclean_elections: Counter,
     samples: Mutex<Option<ProposalSamples>>,
-}
-
-macro_rules! counters {
-    ($($(#[$doc:meta])* $field:ident: $add:ident, $get:ident;)*) => {
-        impl RaftMetrics {
-            $(
-                $(#[$doc])*
-                pub(crate) fn $get(&self) -> u64 {
-                    self.$field.load(Ordering::Relaxed)
-                }
-
-                pub(super) fn $add(&self, count: u64) {
-                    self.$field.fetch_add(count, Ordering::Relaxed);
-                }
-            )*
-        }
-    };
-}
-
-counters! {
-    /// Proposals whose outcome is known.
-    proposals: add_proposals, proposals;
-    /// Proposals whose outcome is unknown.
-    proposals_unknown: add_proposals_unknown, proposals_unknown;
-    /// The total time from proposal to outcome, in microseconds.
-    commit_micros: add_commit_micros, commit_micros;
-    /// The number of times that the leader or its term has changed.
-    leader_changes: add_leader_changes, leader_changes;
-    /// Elections that this node started because the leader's process had ended.
-    early_elections: add_early_elections, early_elections;
-    /// RPCs from other nodes that were refused before they reached Raft.
-    rpcs_refused: add_rpcs_refused, rpcs_refused;
-    /// Snapshots from a leader that replaced this node's state.
-    snapshots_installed: add_snapshots_installed, snapshots_installed;
-    /// Unclean partition leader elections that resulted from this node's proposals.
-    unclean_elections: add_unclean_elections, unclean_elections;
 }
 
 impl RaftMetrics {
     /// Records the time from a proposal to its outcome.
     pub(super) fn committed(&self, elapsed: Duration) {
-        self.add_proposals(1);
-        self.add_commit_micros(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
+        self.proposals.inc();
+        self.commit_micros.inc_by(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         samples.get_or_insert_with(|| ProposalSamples::new(now)).add(now, elapsed);
     }
 
+    pub(crate) fn write_metrics(&self, scrape: &mut Scrape) {
+        scrape.counter("dmq_raft_proposals", "Proposals with an outcome.", self.proposals.get());
+        scrape.counter(
+            "dmq_raft_proposals_unknown",
+            "Proposals whose outcome is unknown.",
+            self.proposals_unknown.get(),
+        );
+        scrape.counter(
+            "dmq_raft_leader_changes",
+            "Changes of the leader or its term.",
+            self.leader_changes.get(),
+        );
+        scrape.counter(
+            "dmq_raft_early_elections",
+            "Elections started early because the leader's process had ended.",
+            self.early_elections.get(),
+        );
+        scrape.counter(
+            "dmq_raft_rpcs_refused",
+            "RPCs from other nodes that were refused.",
+            self.rpcs_refused.get(),
+        );
+        scrape.counter(
+            "dmq_raft_snapshots_installed",
+            "Snapshots from a leader that replaced this node's state.",
+            self.snapshots_installed.get(),
+        );
+        scrape.counter(
+            "kafka_controller_controllerstats_uncleanleaderelections",
+            "Elected leaders that may lack acknowledged records; the controller that proposed the \
+             election exposes this metric.",
+            self.unclean_elections.get(),
+        );
+        scrape.counter(
+            "dmq_raft_commit_seconds",
+            "Total time from proposal to outcome.",
+            Duration::from_micros(self.commit_micros.get()).as_secs_f64(),
+        );
+        let rates = self.recent_rates();
+        scrape.gauge(
+            "kafka_server_raftmetrics_append_records_rate",
+            "Entries per second that this node proposed as leader, over the last 30 to 60 s.",
+            rates.per_second,
+        );
+        scrape.gauge(
+            "kafka_server_raftmetrics_commit_latency_avg",
+            "Average time in ms from proposal to outcome, over the last 30 to 60 s; NaN if \
+             nothing was proposed.",
+            rates.latency_avg.map_or(f64::NAN, |avg| avg.as_secs_f64() * 1_000.0),
+        );
+    }
+
     /// Returns the recent rates of this node's proposals.
-    pub(crate) fn recent_rates(&self) -> ProposalRates {
+    fn recent_rates(&self) -> ProposalRates {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         samples.as_mut().map_or_else(ProposalRates::default, |samples| samples.rates(now))
@@ -85,11 +98,11 @@ impl RaftMetrics {
 
 /// The recent rates of proposals.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(crate) struct ProposalRates {
+struct ProposalRates {
     /// Entries per second.
-    pub(crate) per_second: f64,
+    per_second: f64,
     /// The average time from proposal to outcome. `None`: nothing was proposed.
-    pub(crate) latency_avg: Option<Duration>,
+    latency_avg: Option<Duration>,
 }
 
 /// Two sample windows. Samples are added to the current one.

@@ -58,9 +58,8 @@ pub(crate) mod wire;
 
 pub(crate) use admission::{Admission, AdmissionError};
 pub(crate) use consensus::Consensus;
-pub(crate) use error::{MembershipError, ProposeError, ReadError};
+pub(crate) use error::{MembershipError, ProposeError, ReadError, RpcRefusal};
 pub(crate) use hint::{LeaderAddress, LeaderHint};
-pub(crate) use metrics::ProposalRates;
 pub(crate) use propose_kv::KvWrite;
 pub(crate) use start::{ConsensusConfig, ConsensusError};
 pub(crate) use status::{LogEntryView, RaftStatus, Role};

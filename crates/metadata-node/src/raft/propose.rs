@@ -166,7 +166,9 @@ impl ConsensusInner {
     pub(super) fn record_result<T>(&self, result: &Result<T, ProposeError>, started: Instant) {
         match result {
             Ok(_) => self.raft_metrics.committed(started.elapsed()),
-            Err(ProposeError::OutcomeUnknown { .. }) => self.raft_metrics.add_proposals_unknown(1),
+            Err(ProposeError::OutcomeUnknown { .. }) => {
+                self.raft_metrics.proposals_unknown.inc();
+            }
             Err(_) => {}
         }
     }

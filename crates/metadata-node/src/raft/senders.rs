@@ -29,8 +29,8 @@ use tokio::{
 };
 
 use super::{
+    RpcRefusal,
     consensus::{Consensus, ConsensusInner},
-    inbound::RpcRefusal,
     types::{Member, RaftId, find_member},
     wire::{Header, NodeCard},
 };

@@ -14,9 +14,8 @@ use runtime::StopSignal;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    LeaderAddress, LeaderHint,
+    LeaderAddress, LeaderHint, RpcRefusal,
     consensus::{Consensus, ConsensusInner},
-    inbound::RpcRefusal,
     wire::WireVote,
 };
 

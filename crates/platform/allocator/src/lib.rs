@@ -94,16 +94,13 @@ pub fn enable_mimalloc() {
 /// limits. Returning free blocks to the system instead makes reading a backlog 60 to 90 % more
 /// expensive.
 #[cfg(target_env = "gnu")]
-pub fn limit_arenas(memory_limit_bytes: usize) {
+pub fn limit_arenas(arenas_max: usize) {
     use std::{num::NonZero, thread};
 
     use nix::libc::{M_ARENA_MAX, c_int, mallopt};
 
-    /// The part of the memory limit that allows one arena.
-    const BYTES_PER_ARENA: usize = 256 << 20;
-
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    let arenas = cores.min(memory_limit_bytes / BYTES_PER_ARENA).max(1);
+    let arenas = cores.min(arenas_max);
     #[expect(unsafe_code, reason = "takes only numbers, and is called before any thread starts")]
     unsafe {
         mallopt(M_ARENA_MAX, c_int::try_from(arenas).unwrap_or(c_int::MAX));

@@ -7,7 +7,7 @@ use axum::{
 };
 use common::PrincipalName;
 use http_api::{ErrorCode, Problem, kv::MIRROR_KEYS, rights};
-use settings::group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME;
+use settings::group_config::names_target_topic;
 
 use crate::Permissions;
 
@@ -37,14 +37,14 @@ impl Permissions {
         }
     }
 
-    /// Checks that the client may set a group setting to this value. Setting the dead letter topic
+    /// Checks that the client may set a group setting to this value. Naming a target topic
     /// requires Write on that topic, since brokers will write to it.
     ///
     /// # Errors
     /// Returns PERMISSION_DENIED.
     pub fn require_group_config(&self, name: &str, value: Option<&str>) -> Result<(), Problem> {
         let topic = value.unwrap_or_default().trim();
-        if name != ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name() || topic.is_empty() {
+        if !names_target_topic(name) || topic.is_empty() {
             return Ok(());
         }
         self.require_topic(Operation::Write, topic)

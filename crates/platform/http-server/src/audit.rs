@@ -8,11 +8,13 @@ use std::{
 
 use auth::{Authorizer, ClientSession};
 use axum::{
-    extract::{FromRequestParts, MatchedPath},
+    extract::FromRequestParts,
     http::{StatusCode, request::Parts},
 };
-use http_api::audited_routes::is_audited;
+use http_api::route::Audit;
 use runtime::lock::abort_if_poisoned;
+
+use super::endpoint::route_of;
 
 /// The text of a request's audit entry. Handlers extract it to add facts from the body.
 #[derive(Debug, Clone, Default)]
@@ -66,11 +68,9 @@ impl<'a> AuditedRequest<'a> {
     /// Returns `None` if the request needs no entry, or if the broker that has forwarded it writes
     /// the entry.
     pub(super) fn begin(authorizer: &'a Authorizer, parts: &mut Parts) -> Option<Self> {
-        let template = parts.extensions.get::<MatchedPath>()?;
+        route_of(&parts.extensions).filter(|route| route.audit == Audit::Request)?;
         let session = parts.extensions.get::<Arc<ClientSession>>()?;
-        let is_needed = authorizer.audits(session)
-            && session.via().is_none()
-            && is_audited(parts.method.as_str(), template.as_str());
+        let is_needed = authorizer.audits(session) && session.via().is_none();
         let session = is_needed.then(|| Arc::clone(session))?;
         let text = format!("{} {}", parts.method, parts.uri.path());
         let note = AuditNote(Arc::new(Mutex::new(Some(PendingEntry { text, is_confirmed: false }))));

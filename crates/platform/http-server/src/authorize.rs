@@ -13,7 +13,7 @@ use auth::{
     refusals::{denied, lacking, lacking_any_key},
 };
 use axum::{
-    extract::{FromRequestParts, MatchedPath, RawPathParams, Request, State},
+    extract::{FromRequestParts, RawPathParams, Request, State},
     http::{HeaderMap, HeaderValue, header, request::Parts},
     middleware::Next,
     response::{IntoResponse as _, Response},
@@ -22,8 +22,10 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use common::{BrokerId, CertificateHolder, ClusterMember, PrincipalName};
 use futures_util::future::BoxFuture;
 use http_api::{
-    ErrorCode, ForwardedUser, Problem, headers, paths,
-    rights::{self, Right},
+    ErrorCode, ForwardedUser, Problem, headers,
+    rights::Right,
+    route::{Route, Work},
+    routes,
 };
 use runtime::{
     budget::{Class, Owner},
@@ -31,7 +33,7 @@ use runtime::{
 };
 use settings::services_json::AuthorizationMode;
 
-use super::{ProblemResponse, audit::AuditedRequest};
+use super::{ProblemResponse, audit::AuditedRequest, endpoint::route_of};
 
 /// Middleware that rejects unauthorized requests. Handlers receive the user's session and
 /// [`Permissions`].
@@ -64,22 +66,20 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
         .ok_or_else(|| Problem::new(ErrorCode::Internal, "no client session is attached to the request"))?;
     let session = identify(authorizer, &session, &mut parts.headers).await?;
     let permissions = authorizer.permissions(&session);
-    let template = parts.extensions.get::<MatchedPath>().cloned();
+    let route = route_of(&parts.extensions)
+        .ok_or_else(|| Problem::new(ErrorCode::Internal, "no route is attached to the request"))?;
     let owner = session.owner();
     let class = permissions.budget_class();
-    let is_vital = matches!(owner, Owner::Network(_))
-        && template.as_ref().is_some_and(|it| is_vital(it.as_str(), parts, &permissions));
+    let is_vital = matches!(owner, Owner::Network(_)) && is_vital(route, parts, &permissions);
     connections::record_request_with_turns(
         &owner,
         class,
         if is_vital { Class::Administrator } else { class },
     );
     cpu::take_turn().await;
-    if let Some(template) = template.filter(|_| !permissions.is_unlimited()) {
-        // Routes that are missing from the table, such as Raft's, are only for nodes.
-        let right = rights::find(parts.method.as_str(), template.as_str()).unwrap_or(Right::Node);
-        let is_detailed = template.as_str() == paths::READYZ && parts.uri.query().is_some();
-        let right = if is_detailed { Right::Cluster(Operation::Describe) } else { right };
+    if !permissions.is_unlimited() {
+        let is_detailed = *route == routes::READYZ && parts.uri.query().is_some();
+        let right = if is_detailed { Right::Cluster(Operation::Describe) } else { route.right };
         let resource = resource_name(parts).await;
         if !allows(&permissions, right, &resource) {
             return Err(refusal(&session, right, &resource));
@@ -92,11 +92,10 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
 
 /// Whether a request without a login is a health check, or comes from a node without a certificate.
 /// It must not wait behind the clients at the same address.
-fn is_vital(template: &str, parts: &Parts, permissions: &Permissions) -> bool {
-    matches!(template, paths::LIVEZ | paths::READYZ)
+fn is_vital(route: &Route, parts: &Parts, permissions: &Permissions) -> bool {
+    route.cost.work == Work::Probe
         || (permissions.is_unlimited()
-            && (parts.headers.contains_key(headers::BROKER_PROOF)
-                || matches!(rights::find(parts.method.as_str(), template), None | Some(Right::Node))))
+            && (parts.headers.contains_key(headers::BROKER_PROOF) || route.right == Right::Node))
 }
 
 /// Returns the topic, group or key named in the path. In every route that has one, it is the first
@@ -114,7 +113,7 @@ fn allows(permissions: &Permissions, right: Right, resource: &str) -> bool {
         Right::User => has_login() || permissions.allow_without("a login"),
         // Refuse up front: an empty list would mask the missing login, and reading a body costs
         // memory.
-        Right::Contents => has_login() || permissions.has_any() || permissions.allow_without("a login"),
+        Right::Contents(_) => has_login() || permissions.has_any() || permissions.allow_without("a login"),
         // Nodes have unlimited permissions and never reach this check.
         Right::Node => permissions.allow_without("the certificate of a node"),
         Right::Everything => [Operation::Describe, Operation::DescribeConfigs].into_iter().all(|operation| {
@@ -141,7 +140,7 @@ fn refusal(session: &ClientSession, right: Right, resource: &str) -> Problem {
     }
     let user = session.principal().name().as_str();
     match right {
-        Right::Anyone | Right::Contents | Right::User => lacking("this request", "`dmq allow`"),
+        Right::Anyone | Right::Contents(_) | Right::User => lacking("this request", "`dmq allow`"),
         Right::Node => {
             let detail = "only nodes can send this request; their certificates identify them";
             Problem::new(ErrorCode::PermissionDenied, detail)
@@ -167,16 +166,7 @@ async fn identify(
     headers: &mut HeaderMap,
 ) -> Result<Arc<ClientSession>, Problem> {
     if let Some(node) = session.node() {
-        if let Some(user) =
-            headers.get(headers::ON_BEHALF_OF).filter(|_| headers.contains_key(headers::FORWARD_TO))
-        {
-            // The request must never run with the permissions of the node.
-            let user = ForwardedUser::parse(user.as_bytes()).ok_or_else(|| {
-                Problem::new(ErrorCode::NotAuthenticated, "the user of the forwarded request is invalid")
-            })?;
-            return Ok(Arc::new(session.forwarded_by_metadata_node(user)));
-        }
-        return Ok(forwarded_session(session, node, headers).unwrap_or_else(|| Arc::clone(session)));
+        return Ok(forwarded_session(session, node, headers)?.map_or_else(|| Arc::clone(session), Arc::new));
     }
     let is_off = authorizer.mode() == AuthorizationMode::Off;
     let login = match headers.get(header::AUTHORIZATION) {
@@ -199,22 +189,30 @@ async fn identify(
         // Only nodes may act on behalf of another user. Overwrite the header, so that requests
         // forwarded to other brokers carry the verified user.
         let user = identified.to_forwarded_user().to_string();
-        headers.remove(headers::ON_BEHALF_OF);
-        if let Ok(user) = HeaderValue::from_bytes(user.as_bytes()) {
-            headers.insert(headers::ON_BEHALF_OF, user);
-        }
+        let user = HeaderValue::from_bytes(user.as_bytes()).map_err(|_| unknown_user())?;
+        headers.insert(headers::ON_BEHALF_OF, user);
     }
     Ok(identified)
 }
 
-/// Returns the session of a user whose request another broker has forwarded.
+/// A request for an unknown user must never run with the permissions of the node that sends it.
+fn unknown_user() -> Problem {
+    Problem::new(ErrorCode::NotAuthenticated, "the user of the forwarded request is invalid")
+}
+
+/// Returns the session of a user whose request a node has forwarded, or `None` for its own request.
 fn forwarded_session(
     session: &ClientSession,
     node: CertificateHolder,
     headers: &HeaderMap,
-) -> Option<Arc<ClientSession>> {
+) -> Result<Option<ClientSession>, Problem> {
+    let Some(user) = headers.get(headers::ON_BEHALF_OF) else { return Ok(None) };
+    let parse_user = || ForwardedUser::parse(user.as_bytes()).ok_or_else(unknown_user);
+    if headers.contains_key(headers::FORWARD_TO) {
+        return Ok(Some(session.forwarded_by_metadata_node(parse_user()?)));
+    }
     // Requests to controllers lack this header. The broker has already checked the permission.
-    let sender = headers.get(headers::FORWARDED_BY)?;
+    let Some(sender) = headers.get(headers::FORWARDED_BY) else { return Ok(None) };
     let broker = match node {
         CertificateHolder::Member(ClusterMember::Broker(broker)) => broker,
         // The id only appears in logs. Without a valid one, the user must still not get the
@@ -223,11 +221,10 @@ fn forwarded_session(
             BrokerId(sender.to_str().ok().and_then(|id| id.parse().ok()).unwrap_or(-1))
         }
         CertificateHolder::Member(ClusterMember::MetadataNode(_)) | CertificateHolder::AnyMetadataNode => {
-            return None;
+            return Ok(None);
         }
     };
-    let user = ForwardedUser::parse(headers.get(headers::ON_BEHALF_OF)?.as_bytes())?;
-    Some(Arc::new(session.forwarded_by_node(broker, user)))
+    Ok(Some(session.forwarded_by_node(broker, parse_user()?)))
 }
 
 /// Returns a boxed future, so that the code is compiled once here rather than in every crate that
@@ -305,6 +302,21 @@ pub fn refuse(problem: Problem) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_request_for_an_unknown_user_does_not_run_as_the_node() {
+        let session = ClientSession::anonymous(common::ListenerName::REST, ([10, 0, 0, 1], 1).into());
+        for mark in [headers::FORWARDED_BY, headers::FORWARD_TO] {
+            let forward = |user: &'static str| {
+                let mut sent = HeaderMap::new();
+                sent.insert(mark, HeaderValue::from_static("101"));
+                sent.insert(headers::ON_BEHALF_OF, HeaderValue::from_static(user));
+                forwarded_session(&session, CertificateHolder::AnyBroker, &sent)
+            };
+            assert_eq!(forward("10.0.0.7 User:alice").unwrap().unwrap().principal().name().user(), "alice");
+            assert_eq!(forward("10.0.0.7 new User:alice").unwrap_err().code, ErrorCode::NotAuthenticated);
+        }
+    }
 
     #[test]
     fn refusals_name_the_permission_and_the_command() {

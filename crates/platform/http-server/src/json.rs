@@ -17,7 +17,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use serde_path_to_error::{Path, Segment};
 
-use super::{BodyReader, HttpLimits, ProblemResponse, read_body};
+use super::{BodyReader, ProblemResponse, endpoint::body_bytes_max, read_body};
 
 /// The maximum number of characters echoed from an invalid value.
 const SHOWN_CHARS_MAX: usize = 200;
@@ -28,17 +28,6 @@ const ECHOED_BODY_BYTES_MAX: usize = 16 << 10;
 
 /// The fields whose values are never echoed in a response.
 const SECRET_FIELDS: [&str; 2] = ["password", SECRET_KEY];
-
-/// The maximum size of JSON bodies, in bytes. To override it for specific routes, add it as an
-/// `axum::Extension` layer. The default comes from [`HttpLimits`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct JsonBytesMax(pub usize);
-
-impl Default for JsonBytesMax {
-    fn default() -> Self {
-        Self(HttpLimits::default().body_bytes_max)
-    }
-}
 
 /// The request body, parsed as `T`.
 #[derive(Debug)]
@@ -102,7 +91,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for OptionalJsonBody<T>
 }
 
 async fn read(parts: &Parts, body: Body) -> Result<Bytes, Problem> {
-    let JsonBytesMax(bytes_max) = parts.extensions.get().copied().unwrap_or_default();
+    let bytes_max = body_bytes_max(&parts.extensions);
     let Some(memory) = parts.extensions.get::<JsonMemory>() else { return read_body(body, bytes_max).await };
     let mut reader = BodyReader::new(&memory.budget, parts);
     // Read up to the limit, because a client that is still sending can miss an early response.
@@ -234,8 +223,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_body_holds_memory_until_its_handler_returns() {
-        use axum::{Router, middleware::from_fn_with_state, routing::post};
+        use axum::{Router, middleware::from_fn_with_state};
         use futures_util::FutureExt as _;
+        use http_api::routes::CHANGE_KEYS;
         use runtime::budget::{Class, Owner};
         use tower::Service as _;
 
@@ -244,10 +234,12 @@ mod tests {
         let account = budget.account(Owner::Cluster, Class::Ordinary);
         let whole_offer = account.offer(usize::MAX);
         let waits = async |_: JsonBody<Value>| std::future::pending::<()>().await;
-        let mut router: Router =
-            Router::new().route("/", post(waits)).layer(from_fn_with_state(budget, reserve_json_bodies));
+        let mut router: Router = crate::router(
+            vec![crate::endpoint(&CHANGE_KEYS, waits)],
+            from_fn_with_state(budget, reserve_json_bodies),
+        );
         let body = Body::from(" ".repeat(BYTES - 2) + "{}");
-        let mut call = Box::pin(router.call(Request::post("/").body(body).unwrap()));
+        let mut call = Box::pin(router.call(Request::post(CHANGE_KEYS.path).body(body).unwrap()));
         assert!((&mut call).now_or_never().is_none());
         assert_eq!(account.offer(usize::MAX), whole_offer - BYTES / 4);
         drop(call);

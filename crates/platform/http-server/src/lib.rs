@@ -1,7 +1,7 @@
 //! Serves an axum router over HTTP/1.1, in the same way for all processes.
 //!
 //! - [`HttpServer`]: accepts connections within [`HttpLimits`] and closes them at shutdown.
-//! - [`RouteTable`]: routes with their OpenAPI document.
+//! - [`Endpoint`], [`router`]: serve the rows of [`http_api::routes`].
 //! - [`authorize`]: identifies users and checks their permissions.
 //! - [`limit_reads`]: keeps listings away from the threads that serve connections.
 //! - [`only_if`]: lets most requests bypass a middleware.
@@ -19,6 +19,7 @@ mod body;
 mod body_reader;
 mod conditional;
 mod connection;
+mod endpoint;
 mod fallback;
 mod hosts;
 mod json;
@@ -40,22 +41,21 @@ pub use audit::AuditNote;
 pub use authorize::{authorize, refuse};
 pub use body_reader::{BodyReader, BodyTransfer, read_body};
 pub use conditional::{ConditionalLayer, ConditionalService, only_if};
+pub use endpoint::{Endpoint, assert_complete, body_bytes_max, endpoint, route_of, router};
 pub use fallback::{method_not_allowed, path_not_found};
 pub use hosts::{HostPattern, KnownHosts};
-pub use json::{JsonBody, JsonBytesMax, OptionalJsonBody, has_large_body, reserve_json_bodies};
+pub use json::{JsonBody, OptionalJsonBody, has_large_body, reserve_json_bodies};
 pub use limits::HttpLimits;
 pub use listener::{HttpServer, serve};
-pub use livez::livez;
+pub use livez::{livez, livez_endpoint};
 pub use long_reads::{LongReads, is_long_read, limit_reads};
-pub use openapi::{Resource, RouteTable};
+pub use openapi::openapi_endpoint;
 pub use params::{NoQueryParams, PathParams, QueryParams, parse_query};
 pub use peer_name::PeerName;
-pub use quotas::{kv_quota_keys, run_within_quotas};
+pub use quotas::run_within_quotas;
 pub use refusal::ProblemResponse;
 pub use responses::FrameBytes;
 pub use schema_registry::{RegistryErrorResponse, RegistryTarget};
-#[doc(hidden)]
-pub use utoipa_axum;
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use runtime::connections::connections_within;
+use runtime::memory::MemoryShare;
 
 /// The memory that a connection counts as: its buffers, and a small body or response.
 pub(super) const CONNECTION_BYTES: usize = 64 << 10;
@@ -34,17 +34,15 @@ pub struct HttpLimits {
 }
 
 impl HttpLimits {
-    /// Returns the default limits, reduced to this number of file descriptors and this memory for
-    /// connections. Unsent responses get another half of that memory.
-    pub fn within(files: usize, memory_bytes: usize) -> Self {
+    /// Returns the default limits, reduced to this number of file descriptors and these shares.
+    pub fn within(files: usize, connections: MemoryShare, responses: MemoryShare) -> Self {
         let limits = Self::default();
-        let connections_max =
-            limits.connections_max.min(files).min(connections_within(memory_bytes, CONNECTION_BYTES));
-        let buffer_bytes = memory_bytes / connections_max.max(1) / 2;
+        let connections_max = limits.connections_max.min(files).min(connections.count(CONNECTION_BYTES));
+        let buffer_bytes = connections.bytes() / connections_max.max(1) / 2;
         Self {
             connections_max,
             buffer_bytes_max: buffer_bytes.clamp(CONNECTION_BYTES, limits.buffer_bytes_max),
-            unsent_bytes_max: limits.unsent_bytes_max.min(memory_bytes / 2),
+            unsent_bytes_max: responses.bytes(),
             ..limits
         }
     }

@@ -8,12 +8,18 @@ use axum::{
     body::Body,
     extract::RawQuery,
     response::{IntoResponse as _, Response},
-    routing::get,
 };
 use futures_util::{StreamExt as _, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use http_api::{Livez, paths};
+use http_api::{Livez, routes};
 use runtime::tasks::{StopSignal, TaskKind, Tasks};
+
+use super::endpoint::{Endpoint, endpoint, router};
+
+/// Returns a router with only the [`livez_endpoint`].
+pub fn livez(tasks: &Tasks, livez: Livez) -> Router {
+    router(vec![livez_endpoint(tasks, livez)], ()).with_state(())
+}
 
 /// Returns the `GET /livez` route. `livez` identifies the process; its incarnation changes on every
 /// start.
@@ -21,7 +27,7 @@ use runtime::tasks::{StopSignal, TaskKind, Tasks};
 /// `GET /livez` returns [`Livez`]. `GET /livez?watch=true` sends it as the first line, then sends
 /// `leaving` as the last line when shutdown begins. If the process ends in any other way, the
 /// connection breaks. A watch costs one idle connection and no timer.
-pub fn livez(tasks: &Tasks, livez: Livez) -> Router {
+pub fn livez_endpoint(tasks: &Tasks, livez: Livez) -> Endpoint<()> {
     let stop = tasks.stop_signal(TaskKind::Connection);
     let handler = move |RawQuery(query): RawQuery| async move {
         let is_watch = query.is_some_and(|query| query.split('&').any(|part| part == "watch=true"));
@@ -31,7 +37,7 @@ pub fn livez(tasks: &Tasks, livez: Livez) -> Router {
             ([(CACHE_CONTROL, "no-store")], Json(livez)).into_response()
         }
     };
-    Router::new().route(paths::LIVEZ, get(handler))
+    endpoint(&routes::LIVEZ, handler)
 }
 
 fn watch(livez: &Livez, stop: StopSignal) -> Response {

@@ -1,48 +1,22 @@
 //! [`LongReads`]: builds listings outside of the threads that serve connections.
 //!
-//! The size of a listing is known only after it is built. Each read therefore counts as long work,
-//! unless its route is listed here, so a new route cannot forget it.
+//! The size of a listing is known only after it is built. The cost of its route therefore decides.
 
 use std::sync::Arc;
 
 use auth::{ClientSession, Permissions};
 use axum::{
-    extract::{MatchedPath, Request, State},
+    extract::{Request, State},
     middleware::Next,
     response::Response,
 };
-use http_api::{headers, paths, schemas::routes};
+use http_api::{
+    headers,
+    route::{Route, Work},
+};
 use runtime::budget::{KeyedSemaphore, LongWork, Owner};
 
-/// The reads that have a small, fixed cost, or limit their own memory and work. Reads that wait for
-/// new data must be listed, or they would take all places of their user.
-pub(super) const UNLIMITED_ROUTES: [&str; 20] = [
-    paths::LIVEZ,
-    paths::READYZ,
-    paths::CONTROLLER,
-    paths::RAFT_STATUS,
-    paths::PARTITION_LEADER,
-    paths::PARTITION_RECORDS,
-    paths::STREAM,
-    paths::JOB_BODY,
-    paths::KV_KEY_ROUTE,
-    paths::KV_KEYS,
-    paths::KV_CHANGES,
-    paths::KV_STREAM,
-    paths::KV_STATUS,
-    routes::ASSOCIATIONS,
-    routes::ID,
-    routes::ID_TEXT,
-    routes::ID_DETAILS,
-    routes::GUID,
-    routes::GUID_DETAILS,
-    routes::VERSION,
-];
-
-/// The listings that a broker collects from the others for a client, but in its own name. They are
-/// limited for nodes, too.
-const COLLECTED_ROUTES: [&str; 4] =
-    [paths::WRITERS, paths::CONNECTIONS, paths::QUEUES, paths::STORAGE_BLOCKED_GROUPS];
+use super::endpoint::route_of;
 
 /// The number of reads that one user can have in progress. This limits the memory of unfinished
 /// listings. Finished ones count as unsent responses.
@@ -79,10 +53,7 @@ pub fn is_long_read(request: &Request) -> bool {
 /// Returns the user of a read that is limited. Nodes must not wait for clients.
 fn limited_reader(request: &Request) -> Option<Owner> {
     let extensions = request.extensions();
-    let route = extensions.get::<MatchedPath>()?.as_str();
-    if !request.method().is_safe() || UNLIMITED_ROUTES.contains(&route) {
-        return None;
-    }
+    let route = route_of(extensions).filter(|route| route.cost.is_listing())?;
     // Without authorization, a broker may have no certificate, and share its address with clients.
     let is_broker = request.headers().contains_key(headers::BROKER_PROOF)
         && extensions.get::<Permissions>().is_some_and(Permissions::is_unlimited);
@@ -90,24 +61,26 @@ fn limited_reader(request: &Request) -> Option<Owner> {
     is_limited(route, is_broker || owner == Owner::Cluster).then_some(owner)
 }
 
-fn is_limited(route: &str, is_node: bool) -> bool {
-    !is_node || COLLECTED_ROUTES.contains(&route)
+fn is_limited(route: &Route, is_node: bool) -> bool {
+    !is_node || route.cost.work == Work::CollectedListing
 }
 
 #[cfg(test)]
 mod tests {
     use std::{future::pending, sync::Mutex, time::Duration};
 
-    use axum::{Router, body::Body, middleware::from_fn_with_state, routing::get};
+    use axum::{Router, body::Body, middleware::from_fn_with_state};
     use common::ListenerName;
     use futures_util::{FutureExt as _, future::BoxFuture};
+    use http_api::routes::{LIST_GROUPS, LIST_HOLDS, LIST_TOPICS, LIST_WRITERS, READYZ};
     use tokio::sync::Notify;
     use tower::Service as _;
 
     use super::*;
+    use crate::endpoint::{Endpoint, endpoint, router};
 
-    fn limited(routes: Router) -> Router {
-        routes.layer(from_fn_with_state(Arc::new(LongReads::default()), limit_reads))
+    fn limited(endpoints: Vec<Endpoint<()>>) -> Router {
+        router(endpoints, from_fn_with_state(Arc::new(LongReads::default()), limit_reads))
     }
 
     fn read(router: &Router, host: u8, path: &str) -> BoxFuture<'static, ()> {
@@ -119,19 +92,19 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     #[expect(clippy::disallowed_methods, reason = "the test awaits both tasks")]
-    async fn a_new_route_computes_on_one_thread_for_each_user() {
+    async fn a_listing_computes_on_one_thread_for_each_user() {
         let (finish, may_finish) = std::sync::mpsc::channel();
         let shared = Arc::new((Notify::new(), Mutex::new(may_finish)));
         let compute = async |State(shared): State<Arc<(Notify, Mutex<std::sync::mpsc::Receiver<()>>)>>| {
             shared.0.notify_one();
             shared.1.lock().unwrap().recv_timeout(Duration::from_secs(20)).unwrap();
         };
-        let routes = Router::new().route("/long", get(compute)).route("/short", get(async || ()));
-        let router = limited(routes.with_state(Arc::clone(&shared)));
-        let long = tokio::spawn(read(&router, 1, "/long"));
+        let compute = endpoint(&LIST_TOPICS, compute).with_state(Arc::clone(&shared));
+        let router = limited(vec![compute, endpoint(&LIST_GROUPS, async || ())]);
+        let long = tokio::spawn(read(&router, 1, LIST_TOPICS.path));
         shared.0.notified().await;
-        tokio::spawn(read(&router, 2, "/short")).await.unwrap();
-        let mut of_same_user = read(&router, 1, "/short");
+        tokio::spawn(read(&router, 2, LIST_GROUPS.path)).await.unwrap();
+        let mut of_same_user = read(&router, 1, LIST_GROUPS.path);
         assert!((&mut of_same_user).now_or_never().is_none());
         finish.send(()).unwrap();
         long.await.unwrap();
@@ -140,22 +113,27 @@ mod tests {
 
     #[tokio::test]
     async fn reads_that_wait_take_only_the_places_of_their_user() {
-        let routes = Router::new().route("/waits", get(pending::<()>)).route("/short", get(async || ()));
-        let router = limited(routes.route(paths::READYZ, get(async || ())));
+        let router = limited(vec![
+            endpoint(&LIST_TOPICS, pending::<()>),
+            endpoint(&LIST_GROUPS, async || ()),
+            endpoint(&READYZ, async || ()),
+        ]);
         let is_served = |host, path| read(&router, host, path).now_or_never().is_some();
         let mut waiting = Vec::new();
         for _ in 0..READS_PER_USER {
-            assert!(is_served(1, "/short"));
-            let mut waits = read(&router, 1, "/waits");
+            assert!(is_served(1, LIST_GROUPS.path));
+            let mut waits = read(&router, 1, LIST_TOPICS.path);
             assert!((&mut waits).now_or_never().is_none());
             waiting.push(waits);
         }
-        assert!(!is_served(1, "/short") && is_served(2, "/short") && is_served(1, paths::READYZ));
+        assert!(
+            !is_served(1, LIST_GROUPS.path) && is_served(2, LIST_GROUPS.path) && is_served(1, READYZ.path)
+        );
     }
 
     #[test]
     fn nodes_are_limited_only_in_the_listings_that_they_collect_for_clients() {
-        assert!(is_limited(paths::WRITERS, true) && is_limited(paths::STORAGE_HOLDS, false));
-        assert!(!is_limited(paths::STORAGE_HOLDS, true));
+        assert!(is_limited(&LIST_WRITERS, true) && is_limited(&LIST_HOLDS, false));
+        assert!(!is_limited(&LIST_HOLDS, true));
     }
 }

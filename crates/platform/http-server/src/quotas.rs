@@ -7,45 +7,29 @@ use auth::quotas::{exhausted, measure, percent_of_a_thread};
 use axum::{
     body::{Body, Bytes, HttpBody as _},
     extract::Request,
-    http::{Method, header},
+    http::header,
     middleware::Next,
     response::{IntoResponse as _, Response},
 };
 use futures_util::StreamExt as _;
-use http_api::paths;
+use http_api::route::{Route, Work};
 use tokio::time::sleep;
 
 use super::ProblemResponse;
 
-/// Returns the quotas that apply to a route of the key-value store, and none for other routes.
-pub fn kv_quota_keys(path: &str, method: &Method) -> &'static [QuotaKey] {
-    use QuotaKey::{ConsumerByteRate, ProducerByteRate, RequestPercentage};
-    match path {
-        paths::KV_KEY_ROUTE if *method == Method::DELETE => &[RequestPercentage],
-        paths::KV_KEY_ROUTE if !method.is_safe() => &[RequestPercentage, ProducerByteRate],
-        paths::KV_KEY_ROUTE | paths::KV_KEYS | paths::KV_CHANGES | paths::KV_STREAM => {
-            &[RequestPercentage, ConsumerByteRate]
-        }
-        paths::KV_BATCH => &[RequestPercentage, ProducerByteRate, ConsumerByteRate],
-        paths::KV_SESSIONS | paths::KV_SESSION | paths::KV_STATUS => &[RequestPercentage],
-        _ => &[],
-    }
-}
-
-/// Runs a request to the route `path` within the quotas `keys`. `charge` subtracts units from one
-/// of the client's quotas, and returns how long the client must wait.
+/// Runs a request within the quotas of its route. `charge` subtracts units from one of the client's
+/// quotas, and returns how long the client must wait.
 ///
 /// If a quota is exhausted, the response is 429 with `Retry-After`. Bodies of unbounded size, such
 /// as streams and bulk requests, are throttled instead.
 pub async fn run_within_quotas(
-    path: &str,
-    keys: &[QuotaKey],
+    route: &Route,
     charge: impl Fn(QuotaKey, f64) -> Duration + Clone + Send + Sync + 'static,
     request: Request,
     next: Next,
 ) -> Response {
-    // A client must always be able to keep its locks, and to release them.
-    if path != paths::KV_SESSION {
+    let keys = route.cost.quotas;
+    if route.cost.work != Work::KeepAlive {
         for key in keys {
             let wait = charge(*key, 0.0);
             if !wait.is_zero() {
@@ -65,7 +49,7 @@ pub async fn run_within_quotas(
     let (response, spent) = measure(next.run(request)).await;
     charge(QuotaKey::RequestPercentage, percent_of_a_thread(spent));
     if keys.contains(&QuotaKey::ConsumerByteRate) {
-        let is_stream = matches!(path, paths::STREAM | paths::KV_STREAM);
+        let is_stream = route.cost.work == Work::Stream;
         return response.map(|body| charge_body(charge, QuotaKey::ConsumerByteRate, body, is_stream));
     }
     response

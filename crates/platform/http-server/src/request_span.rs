@@ -1,10 +1,7 @@
 //! The span of a REST request.
 
 use http::{Request, StatusCode};
-use http_api::{
-    paths,
-    rights::{self, Right},
-};
+use http_api::{rights::Right, routes};
 use runtime::spans::{self, Span, TRACEPARENT, TraceContext};
 
 /// Starts a span for a request, if it is traced. Requests between nodes never are. If the client
@@ -15,16 +12,16 @@ pub(super) fn start<B>(request: &Request<B>) -> Option<Span> {
         return None;
     }
     let method = request.method();
-    let (route, right) = rights::find_request(method.as_str(), request.uri().path())?;
+    let route = routes::find(method.as_str(), request.uri().path())?;
     let parent = request.headers().get(TRACEPARENT).and_then(|value| value.to_str().ok());
     let parent = parent.and_then(TraceContext::parse);
-    let is_polled = method.is_safe() && !matches!(route, paths::PARTITION_RECORDS | paths::STREAM);
-    if right == Right::Node || (is_polled && parent.is_none()) {
+    let is_polled = method.is_safe() && *route != routes::READ_RECORDS && *route != routes::STREAM_RECORDS;
+    if route.right == Right::Node || (is_polled && parent.is_none()) {
         return None;
     }
     let mut span = spans::start_request("HTTP", parent)?;
-    span.set_name(format!("{method} {route}"));
-    span.set("http.request.method", method.as_str()).set("http.route", route);
+    span.set_name(format!("{method} {}", route.path));
+    span.set("http.request.method", method.as_str()).set("http.route", route.path);
     Some(span)
 }
 

@@ -14,12 +14,12 @@ use axum::{
 use bytes::Bytes;
 use common::pool::{Charge, Class, Owner, Pool, PoolUsage};
 use http::{Method, Response, Uri};
-use http_api::{ErrorCode, paths, rights, schemas::paths::is_registry_path};
+use http_api::{ErrorCode, route::Work, routes};
 use hyper::body::Frame;
 use runtime::{connections::current_client, cpu};
 use tokio::time::{Sleep, sleep};
 
-use super::{ProblemResponse, long_reads::UNLIMITED_ROUTES};
+use super::ProblemResponse;
 
 /// Responses and frames up to this size count as the memory of their connection.
 const SMALL_BYTES: usize = 32 << 10;
@@ -33,9 +33,6 @@ const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// Other streams are charged for a frame once it exists, and wait only after a large one.
 #[derive(Debug, Clone, Copy)]
 pub struct FrameBytes(pub usize);
-
-/// The changes that return records or jobs. Their leases expire, so a lost response is harmless.
-const LEASING_ROUTES: [&str; 3] = [paths::GROUP_POLL, paths::GROUP_PARTITIONS, paths::TAKE_JOBS];
 
 /// The pool of unsent responses. Clones share it.
 #[derive(Debug, Clone)]
@@ -62,15 +59,12 @@ impl ResponseMemory {
         }
         let (owner, class) = current_client();
         let may_refuse = || {
-            let route = rights::find_request(method.as_str(), uri.path()).map(|(template, _)| template);
+            let cost = routes::find(method.as_str(), uri.path()).map(|route| route.cost);
             if size.is_some() {
-                // A lookup or a registration returns a stored schema, and can be repeated.
-                return method.is_safe()
-                    || (method == Method::POST && is_registry_path(uri.path()))
-                    || route.is_some_and(|it| LEASING_ROUTES.contains(&it));
+                return method.is_safe() || cost.is_some_and(|it| it.work == Work::Repeatable);
             }
             // A streamed listing already holds its first page.
-            method.is_safe() && route.is_some_and(|it| it != paths::KV_KEY && !UNLIMITED_ROUTES.contains(&it))
+            cost.is_some_and(|it| it.is_listing())
         };
         // One response of any size gets through, so that no result is too large to be read.
         let held = self.pool.read(|shares| shares.held(&owner));

@@ -10,8 +10,9 @@ use axum::{
 use http::{HeaderMap, HeaderValue, Request, StatusCode, Uri, header};
 use http_api::{
     Problem, headers,
-    schemas::{REGISTRY_JSON, RegistryError, paths},
+    schemas::{REGISTRY_JSON, paths},
 };
+use registry::RegistryError;
 
 /// The largest problem that is converted, in bytes.
 const PROBLEM_BYTES_MAX: usize = 1 << 20;

@@ -3,7 +3,7 @@
 use std::{future::Future, num::NonZero, process::ExitCode, thread};
 
 use crate::{
-    StartError, budget, cpu, open_files,
+    StartError, cpu, memory, open_files,
     telemetry::{self, LogOptions},
     termination_log,
 };
@@ -29,7 +29,7 @@ fn configured_workers() -> Result<Option<usize>, String> {
 /// Returns an error if the system cannot provide threads or an event queue, or if
 /// `DMQ_MEMORY_LIMIT_BYTES`, `DMQ_CPU_PACING` or `DMQ_WORKER_THREADS` is invalid.
 pub fn block_on<F: Future>(worker_threads: usize, main: F) -> std::io::Result<F::Output> {
-    budget::configured_limit().map_err(std::io::Error::other)?;
+    memory::configured_limit().map_err(std::io::Error::other)?;
     cpu::is_pacing_enabled().map_err(std::io::Error::other)?;
     open_files::raise_limit();
     let workers = configured_workers().map_err(std::io::Error::other)?;
@@ -81,7 +81,7 @@ pub fn run_server(
 
 /// Logs the limits from which the process derives its threads and the sizes of its pools.
 fn log_limits() {
-    let memory_limit_bytes = Some(budget::memory_limit()).filter(|bytes| *bytes < usize::MAX);
+    let memory_limit_bytes = Some(memory::memory_limit()).filter(|bytes| *bytes < usize::MAX);
     let memory = memory_limit_bytes.map_or_else(
         || "memory is not limited".to_owned(),
         |bytes| format!("memory is limited to {} MiB", bytes >> 20),

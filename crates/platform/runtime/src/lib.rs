@@ -6,6 +6,7 @@
 //! | [`shutdown`] | request the end of a process; handle SIGINT and SIGTERM |
 //! | [`executor`] | the `main` function of a server, with a tokio runtime |
 //! | [`blocking`] | run blocking work outside of async tasks |
+//! | [`memory`] | divide the memory limit among all pools and caches |
 //! | [`budget`] | share memory fairly between clients |
 //! | [`cpu`] | share CPU time fairly between clients |
 //! | [`accept_connections`] | accept the connections of a listener, for all servers |
@@ -40,6 +41,7 @@ pub mod executor;
 pub mod listen;
 pub mod lock;
 pub mod log_levels;
+pub mod memory;
 pub mod metrics;
 pub mod open_files;
 pub mod parent;

@@ -14,26 +14,37 @@ use tracing::Level;
 pub use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::{Registry, filter::Targets, reload};
 
-use crate::telemetry::quiet_libraries;
-
 /// The logger whose level all others inherit.
 pub const ROOT: &str = "root";
 
+/// Libraries that log an event per connection or per statement. Only their warnings are logged,
+/// unless the filter names them.
+///
+/// openraft logs a warning for each heartbeat that does not reach a peer, ten times a second while
+/// the peer is down. The node itself logs when a peer is lost and when it returns.
+const NOISY_LIBRARIES: [(&str, LevelFilter); 4] = [
+    ("hyper", LevelFilter::WARN),
+    ("hyper_util", LevelFilter::WARN),
+    ("sqlx", LevelFilter::WARN),
+    ("openraft", LevelFilter::ERROR),
+];
+
 /// The crates that log.
-const CRATES: [&str; 17] = [
+const CRATES: [&str; 18] = [
     "auth",
     "broker",
     "console",
     "coordinator_runtime",
     "data_dirs",
+    "group_service",
     "http_server",
     "kafka_server",
     "metadata_cache",
     "metadata_node",
     "mirror",
     "queues",
+    "record_service",
     "replica_manager",
-    "rest_gateway",
     "runtime",
     "shares",
     "tiered_storage",
@@ -144,6 +155,16 @@ fn is_logger(name: &str) -> bool {
         && path.all(is_module)
 }
 
+/// Adds the levels of [`NOISY_LIBRARIES`] to a filter.
+fn quiet_libraries(requested: &Targets) -> Targets {
+    let default = requested.default_level().unwrap_or(LevelFilter::OFF);
+    let noisy = NOISY_LIBRARIES.iter().map(|(target, level_max)| (*target, default.min(*level_max)));
+    Targets::new()
+        .with_default(default)
+        .with_targets(noisy)
+        .with_targets(requested.iter().map(|(target, level)| (target.to_owned(), level)))
+}
+
 #[cfg(test)]
 mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
@@ -198,5 +219,17 @@ mod tests {
             lock.split("[[package]]").filter(|it| !it.contains("source = ") && it.contains(" \"tracing\","));
         let names = own.map(|package| package.split('"').nth(1).unwrap().replace('-', "_"));
         assert_eq!(names.filter(|name| name != "sim").collect::<Vec<_>>(), CRATES);
+    }
+
+    #[test]
+    fn noisy_libraries_only_log_warnings_unless_the_filter_names_them() {
+        let filter = quiet_libraries(&"debug".parse().unwrap());
+        assert!(filter.would_enable("broker", &Level::DEBUG));
+        assert!(!filter.would_enable("openraft::core", &Level::INFO));
+        assert!(!filter.would_enable("openraft::core", &Level::WARN));
+        assert!(filter.would_enable("sqlx", &Level::WARN));
+        let filter = quiet_libraries(&"error,openraft=debug".parse().unwrap());
+        assert!(filter.would_enable("openraft::core", &Level::DEBUG));
+        assert!(!filter.would_enable("sqlx", &Level::WARN));
     }
 }

@@ -18,12 +18,9 @@ use tracing::{
 };
 use tracing_subscriber::layer::{Context, Layer};
 
-use crate::clock;
+use crate::{clock, memory::MemoryShare};
 
 const LINES_MAX: usize = 10_000;
-
-/// The maximum size of all lines in memory, in bytes (estimated).
-const BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The memory overhead of a line in bytes, excluding its strings.
 const LINE_BYTES: usize = 200;
@@ -67,7 +64,7 @@ impl RecentLines {
     fn push(&mut self, line: LogLine) {
         self.bytes += size(&line);
         self.lines.push_back(Arc::new(line));
-        while self.lines.len() > LINES_MAX || self.bytes > BYTES_MAX {
+        while self.lines.len() > LINES_MAX || self.bytes > MemoryShare::RecentLogs.bytes() {
             let Some(oldest) = self.lines.pop_front() else { break };
             self.bytes -= size(&oldest);
         }
@@ -213,9 +210,9 @@ mod tests {
             recent.push(line(time, LogLevel::Info, ""));
         }
         assert_eq!((recent.lines.len(), recent.lines[0].time), (LINES_MAX, 1));
-        recent.push(line(0, LogLevel::Info, &"a".repeat(BYTES_MAX / 4 * 3)));
-        assert!(recent.lines.len() < LINES_MAX && recent.bytes <= BYTES_MAX);
-        recent.push(line(0, LogLevel::Info, &"a".repeat(BYTES_MAX)));
+        recent.push(line(0, LogLevel::Info, &"a".repeat(MemoryShare::RecentLogs.bytes() / 4 * 3)));
+        assert!(recent.lines.len() < LINES_MAX && recent.bytes <= MemoryShare::RecentLogs.bytes());
+        recent.push(line(0, LogLevel::Info, &"a".repeat(MemoryShare::RecentLogs.bytes())));
         assert_eq!((recent.lines.len(), recent.bytes), (0, 0));
     }
 }

@@ -1,18 +1,13 @@
 //! Sets up TLS for a server and watches its certificates.
 
-use std::{fmt, path::Path, sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use common::NodeName;
 use http_api::Check;
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
-};
 use settings::services_json::{ListenerEntry, SecurityConfig, SecurityMode};
 use transport::{CertificateError, CertificateExpiry, Tls};
 
-use crate::{StartError, TaskKind, Tasks, blocking, clock, listen};
+use crate::{StartError, TaskKind, Tasks, blocking, clock, listen, metrics::scrape::Scrape};
 
 /// How often a connection rechecks that its client's credentials are still valid.
 pub const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(4);
@@ -73,7 +68,7 @@ pub fn start(
     }
     let tls =
         Arc::new(Tls::load_with_listeners(security.mode, Path::new(&security.directory), name, listeners)?);
-    transport::limit_buffer_memory(crate::budget::memory_limit() / 64);
+    transport::limit_buffer_memory(crate::memory::MemoryShare::TlsBuffers.bytes());
     if transport::install(Arc::clone(&tls)) {
         tracing::info!(
             event = "tls.started",
@@ -137,30 +132,22 @@ fn describe(expiry: &CertificateExpiry) -> String {
     }
 }
 
-/// Collects metrics about certificates and accepted connections.
-#[derive(Debug)]
-pub(crate) struct TlsCollector;
-
-impl Collector for TlsCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Some(tls) = transport::installed() else { return Ok(()) };
-        let help = "Time until a certificate expires, in seconds";
-        let mut expires =
-            encoder.encode_descriptor("dmq_certificate_expires_seconds", help, None, MetricType::Gauge)?;
-        for expiry in tls.expiries() {
-            let left = i64::try_from(seconds_left(&expiry)).unwrap_or(i64::MAX);
-            ConstGauge::new(left).encode(expires.encode_family(&[("file", expiry.file.as_str())])?)?;
-        }
-        let help = "Connections of clients, by their encryption";
-        let mut connections =
-            encoder.encode_descriptor("dmq_accepted_connections", help, None, MetricType::Counter)?;
-        let accepted = tls.accepted();
-        for (tls, count) in [("yes", accepted.encrypted), ("no", accepted.plain), ("failed", accepted.failed)]
-        {
-            ConstCounter::new(count).encode(connections.encode_family(&[("tls", tls)])?)?;
-        }
-        Ok(())
-    }
+/// Reports certificates and accepted connections, if TLS is on.
+pub(crate) fn write_metrics(scrape: &mut Scrape) {
+    let Some(tls) = transport::installed() else { return };
+    let expiries = tls.expiries();
+    let mut each = scrape.each(&expiries, |expiry| vec![("file", expiry.file.clone())]);
+    each.gauge(
+        "dmq_certificate_expires_seconds",
+        "Time until a certificate expires, in seconds",
+        seconds_left,
+    );
+    let accepted = tls.accepted();
+    let counts = [("yes", accepted.encrypted), ("no", accepted.plain), ("failed", accepted.failed)];
+    let mut each = scrape.each(&counts, |(tls, _)| vec![("tls", (*tls).to_owned())]);
+    each.counter("dmq_accepted_connections", "Connections of clients, by their encryption", |(_, count)| {
+        *count
+    });
 }
 
 #[cfg(test)]

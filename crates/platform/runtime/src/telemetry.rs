@@ -92,18 +92,6 @@ pub enum TelemetryError {
     AlreadyInitialized,
 }
 
-/// Libraries that log an event per connection or per statement. Only their warnings are logged,
-/// unless the filter names them.
-///
-/// openraft logs a warning for each heartbeat that does not reach a peer, ten times a second while
-/// the peer is down. The node itself logs when a peer is lost and when it returns.
-const NOISY_LIBRARIES: [(&str, LevelFilter); 4] = [
-    ("hyper", LevelFilter::WARN),
-    ("hyper_util", LevelFilter::WARN),
-    ("sqlx", LevelFilter::WARN),
-    ("openraft", LevelFilter::ERROR),
-];
-
 /// Initializes logging for this process. Panics are logged as events.
 pub fn init(options: &LogOptions) -> Result<(), TelemetryError> {
     let (levels, filter) = LogLevels::new(parse_filter(&options.filter)?);
@@ -149,16 +137,6 @@ fn parse_filter(filter: &str) -> Result<Targets, TelemetryError> {
         LevelFilter::from_str(part.trim()).map_err(|_| invalid(format!("{part:?} is not a level")))?;
     }
     filter.replace(' ', "").parse().map_err(|error| invalid(format!("{error}")))
-}
-
-/// Adds the levels of [`NOISY_LIBRARIES`] to a filter.
-pub(crate) fn quiet_libraries(requested: &Targets) -> Targets {
-    let default = requested.default_level().unwrap_or(LevelFilter::OFF);
-    let noisy = NOISY_LIBRARIES.iter().map(|(target, level_max)| (*target, default.min(*level_max)));
-    Targets::new()
-        .with_default(default)
-        .with_targets(noisy)
-        .with_targets(requested.iter().map(|(target, level)| (target.to_owned(), level)))
 }
 
 fn log_panic(panic: &std::panic::PanicHookInfo<'_>) {
@@ -221,8 +199,6 @@ fn one_line(event: &[u8]) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use tracing::Level;
-
     use super::*;
 
     #[test]
@@ -234,18 +210,6 @@ mod tests {
             let error = parse_filter(filter).unwrap_err().to_string();
             assert!(error.starts_with(&format!("log filter {filter:?}: ")), "{error}");
         }
-    }
-
-    #[test]
-    fn noisy_libraries_only_log_warnings_unless_the_filter_names_them() {
-        let filter = quiet_libraries(&parse_filter("debug").unwrap());
-        assert!(filter.would_enable("broker", &Level::DEBUG));
-        assert!(!filter.would_enable("openraft::core", &Level::INFO));
-        assert!(!filter.would_enable("openraft::core", &Level::WARN));
-        assert!(filter.would_enable("sqlx", &Level::WARN));
-        let filter = quiet_libraries(&parse_filter("error,openraft=debug").unwrap());
-        assert!(filter.would_enable("openraft::core", &Level::DEBUG));
-        assert!(!filter.would_enable("sqlx", &Level::WARN));
     }
 
     #[test]

@@ -10,7 +10,7 @@
 //! - `validate`, `framing`, `recompress`, `timestamps`: check and convert client batches.
 //! - `producer`, `control`, `aborted`: idempotent producers and transactions.
 //! - `compacted`: copy a batch without some of its records, for compaction.
-//! - `record_copy`: copy one record of any size, for dead letters.
+//! - `record_copy`: copy one record of any size to another batch.
 //! - `runs`: select and group whole batches, for backups and mirrors.
 //! - `memory_limit`: bounds the buffers of all of them.
 //!

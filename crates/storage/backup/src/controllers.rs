@@ -1,18 +1,10 @@
 //! [`Controllers`]: the REST APIs of a DistributedMQ cluster. Apache Kafka has none.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
-use common::{
-    TopicName,
-    topic_name::{JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC},
-};
 use metadata_client::{HttpClient, MetadataClient, api};
 use metadata_core::snapshot::Record;
 use serde_json::value::RawValue;
-use settings::topic_config;
 
 use crate::BackupError;
 
@@ -29,49 +21,21 @@ pub struct Controllers {
 }
 
 impl Controllers {
-    /// Fails if the user may not see one of these topics. Unlike a snapshot, lists omit such topics
-    /// without a sign.
-    pub(crate) async fn check_not_hidden(&self, mut topics: BTreeSet<String>) -> Result<(), BackupError> {
+    /// Returns one of these topics that the user may not see. Unlike a snapshot, lists omit such
+    /// topics without a sign.
+    pub(crate) async fn find_hidden(
+        &self,
+        mut topics: BTreeSet<String>,
+    ) -> Result<Option<String>, BackupError> {
         if topics.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         // A topic may just have been created or deleted.
         for visible in self.metadata.call(&api::latest_topics()).await? {
             topics.remove(visible.topic_name.as_str());
         }
         let existing = topic_names(&self.metadata.call(&api::snapshot()).await?);
-        let Some(hidden) = topics.intersection(&existing).next() else { return Ok(()) };
-        if hidden == SCHEMA_REGISTRY_TOPIC {
-            let advice = format!("use a user with Read on `{hidden}`");
-            return Err(BackupError::Request(format!(
-                "the backup would lack the schemas of its records; {advice}"
-            )));
-        }
-        Err(BackupError::Request(format!(
-            "the backup would lack topic `{hidden}`, which you may not describe; use a user with Read on \
-             all topics, or select topics with --topic"
-        )))
-    }
-
-    /// Returns the targets of the queues that read delay topics, by the name of the queue. A queue
-    /// outlives its topic, and reads any other topic with that name from the start.
-    ///
-    /// # Errors
-    /// Returns an error if the controllers or the owners of queues do not respond.
-    pub async fn delay_queues(&self) -> Result<BTreeMap<String, TopicName>, BackupError> {
-        // A read-only `__jobs` is being restored, and gets the positions in the restored topics.
-        let has_queues = self.metadata.call(&api::latest_topics()).await?.iter().any(|topic| {
-            topic.topic_name.as_str() == JOBS_TOPIC && !topic_config::is_read_only(&topic.configs)
-        });
-        if !has_queues {
-            return Ok(BTreeMap::new());
-        }
-        let mut brokers = self.metadata.call(&api::brokers()).await?;
-        brokers.retain(|broker| broker.status != common::BrokerStatus::Offline);
-        let urls: Vec<String> = brokers.iter().map(|broker| broker.url()).collect();
-        let list = api::queues::list().timeout(2 * LEADER_TIMEOUT);
-        let queues = list.send_to_any(&self.http, &urls, Duration::ZERO).await?;
-        Ok(queues.into_iter().filter_map(|queue| Some((queue.name, queue.deliver_to?))).collect())
+        Ok(topics.intersection(&existing).next().cloned())
     }
 }
 

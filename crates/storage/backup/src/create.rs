@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http_api::paths::COMPACTION_PAUSE;
+use http_api::routes::PAUSE_COMPACTION;
 use kafka_client::{Cluster, TopicPartition};
 use object_storage::{ObjectStorage, StorageError};
 use serde_json::{Value, value::RawValue};
@@ -15,7 +15,9 @@ use crate::{
     BackupError, BackupTask, MetadataKey,
     compaction_pause::{PauseProof, during_pause},
     copy::{CopiedPartition, PartitionCopy},
-    cut::{Cut, CutTopic, GroupOffset, Source, retention_defaults},
+    cut::{Cut, CutTopic, Source, retention_defaults},
+    feature::Features,
+    group_offsets::GroupOffset,
     keys,
     manifest::{self, Manifest, MissingRange, PartitionBackup, StoredFile, TopicBackup},
     names::{self, OBJECTS},
@@ -48,8 +50,8 @@ pub struct CreatedBackup {
     pub manifest: Manifest,
     /// The total size of the objects that this backup added.
     pub new_bytes: u64,
-    /// The share groups of another broker that may receive finished records again after a restore.
-    pub inexact_groups: Vec<String>,
+    /// The state of features that a restore would not reproduce exactly.
+    pub warnings: Vec<String>,
 }
 
 /// Creates a backup, copying only the records that are not in earlier backups of the cluster. If a
@@ -62,6 +64,7 @@ pub struct CreatedBackup {
 ///
 /// [`expire`]: crate::expire::expire
 pub fn create<'a>(
+    features: Features<'a>,
     source: &'a Source,
     storage: &'a ObjectStorage,
     options: &'a CreateOptions,
@@ -74,7 +77,7 @@ pub fn create<'a>(
         // This mark prevents the deletion of objects that no manifest references yet.
         let running = names::running_mark(&names::backup_id(options.now_ms, random));
         storage.put(&running, Bytes::from_static(b"{}")).await?;
-        let created = write(source, storage, options, &id).await;
+        let created = write(features, source, storage, options, &id).await;
         let ended = storage.delete(&running).await;
         let created = created?;
         ended?;
@@ -83,6 +86,7 @@ pub fn create<'a>(
 }
 
 async fn write(
+    features: Features<'_>,
     source: &Source,
     storage: &ObjectStorage,
     options: &CreateOptions,
@@ -90,17 +94,17 @@ async fn write(
 ) -> Result<CreatedBackup, BackupError> {
     let mut attempts = Attempts::default();
     for _ in 0..ATTEMPTS {
-        if let Some((cut, topics)) = attempts.copy(source, storage, options).await? {
-            let inexact_groups = cut.inexact_share_groups();
+        if let Some((cut, topics)) = attempts.copy(features, source, storage, options).await? {
+            let warnings = cut.warnings.clone();
             let manifest = describe(storage, options, id, cut, topics).await?;
             manifest.store(storage).await?;
-            return Ok(CreatedBackup { manifest, new_bytes: attempts.new_bytes, inexact_groups });
+            return Ok(CreatedBackup { manifest, new_bytes: attempts.new_bytes, warnings });
         }
     }
     let topics: Vec<&str> = attempts.at_risk.iter().map(String::as_str).collect();
     Err(BackupError::Request(format!(
         "compaction was not paused in {ATTEMPTS} attempts, so keys may be missing from: {}; check \
-         that all brokers accept `POST {COMPACTION_PAUSE}` from this machine, and repeat the \
+         that all brokers accept `{PAUSE_COMPACTION}` from this machine, and repeat the \
          backup",
         topics.join(", ")
     )))
@@ -121,6 +125,7 @@ impl Attempts {
     /// them, which requires a new cut.
     async fn copy(
         &mut self,
+        features: Features<'_>,
         source: &Source,
         storage: &ObjectStorage,
         options: &CreateOptions,
@@ -130,7 +135,7 @@ impl Attempts {
         let needs_pause =
             |topic: &CutTopic| topic.config.cleanup_policy.compact || at_risk.contains(&topic.name);
         let copy_compacted = async {
-            let cut = source.cut(&options.topics, options.allow_missing_groups).await?;
+            let cut = source.cut(&options.topics, features, options.allow_missing_groups).await?;
             let mut previous = if options.full { BTreeMap::new() } else { previous(storage, &cut).await? };
             previous.extend(self.copied.clone());
             let stored = storage.list(OBJECTS).await?.into_iter().map(|it| (it.name, it.bytes)).collect();
@@ -342,21 +347,10 @@ async fn describe(
         }
         None => None,
     };
-    let groups = cut.groups.into_iter().map(|group| (group, false));
-    let groups = groups.chain(cut.share_groups.into_iter().map(|group| (group, true)));
-    let offsets = groups.flat_map(|((group, offsets), share)| {
-        offsets.into_iter().map(move |(TopicPartition { topic, partition }, committed)| GroupOffset {
-            group: group.clone(),
-            topic,
-            partition,
-            offset: committed.offset,
-            metadata: committed.metadata,
-            share,
-            finished: Vec::new(),
-            unfinished: Vec::new(),
-        })
+    let offsets = cut.groups.into_iter().flat_map(|(group, offsets)| {
+        offsets.into_iter().map(move |(partition, committed)| GroupOffset::new(&group, partition, committed))
     });
-    let offsets = cut.finished.into_iter().chain(offsets);
+    let offsets = cut.feature_lines.into_iter().chain(offsets);
     let groups = StoredFile::write(storage, names::backup_file(id, names::GROUPS), offsets, None).await?;
     let keys = match cut.keys {
         Some(keys) => keys::write(storage, id, keys, key).await?,
@@ -455,24 +449,10 @@ mod tests {
             broker_defaults: BTreeMap::new(),
             keys: None,
             groups: BTreeMap::new(),
-            share_groups: BTreeMap::new(),
-            finished: Vec::new(),
+            feature_lines: Vec::new(),
+            warnings: Vec::new(),
             topics: topics.iter().map(topic).collect(),
         }
-    }
-
-    #[test]
-    fn share_groups_of_other_brokers_are_exact_only_at_the_end() {
-        let mut cut = cut(&["a"]);
-        cut.topics[0].partitions = vec![Some((Offset(0), Offset(10)))];
-        for (group, topic, offset) in [("behind", "a", 5), ("finished", "a", 10), ("other", "b", 5)] {
-            let start = kafka_client::CommittedOffset { offset: Offset(offset), metadata: String::new() };
-            let offsets = [(TopicPartition::new(topic, PartitionId(0)), start)];
-            cut.share_groups.insert(group.to_owned(), offsets.into());
-        }
-        assert_eq!(cut.inexact_share_groups(), ["behind"]);
-        cut.metadata = Some(Vec::new());
-        assert!(cut.inexact_share_groups().is_empty());
     }
 
     #[tokio::test]

@@ -3,25 +3,21 @@
 //!
 //! The order of the steps makes the backup consistent without stopping writes:
 //!
-//! 1. Read the names of the topics, the metadata, the keys, and the offsets of share groups.
-//! 2. Delay transaction markers, redrives and deliveries of delay topics. Wait for earlier ones.
-//! 3. Read the offsets of all consumer groups, and the marks of redriven dead letters.
+//! 1. Read the names of the topics, the metadata, the keys, and the state of the features.
+//! 2. Delay transaction markers and the records that brokers write themselves. Await earlier ones.
+//! 3. Read the offsets of all consumer groups, and refresh the state of the features.
 //! 4. Read the high watermarks. No group offset is above them, because step 3 came first.
-//!    `__jobs` comes before the other topics, because it stores the read positions in delay topics.
+//!    Topics with [positions](TopicRole::Positions) come first, for the same reason.
 //! 5. Release the markers. The records are copied later.
 //! 6. Read the topics again. A new partition can hold the results of consumed records.
-//! 7. Read the end of `__schema_registry`. Each record below the other ends then has its schema.
+//! 7. Read the ends of the topics with [definitions](TopicRole::Definitions).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use common::{
-    Offset, PartitionId,
-    pool::BACKUP_CLIENT_ID,
-    topic_name::{INTERNAL_TOPICS, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC},
-};
+use common::{Offset, PartitionId, pool::BACKUP_CLIENT_ID};
 use futures_util::{
     StreamExt as _, TryStreamExt as _,
     future::{join, join_all},
@@ -30,17 +26,14 @@ use futures_util::{
 use http_api::{
     BrokerInfo, TopicInfo,
     backups::{HOLD_MS_MAX, HoldMarkersRequest},
-    group_reading::UnfinishedRange,
     kv::KeyList,
 };
 use kafka_client::{
-    Address, Cluster, ClusterError, ClusterOptions, CommittedOffset, CommittedOffsets, ConfigSource,
-    ConfigValue, ErrorCode, IsolationLevel, Leader, OffsetSpec, TopicConfigs, TopicPartition,
-    cluster::Metadata,
+    Address, Cluster, ClusterOptions, CommittedOffsets, ConfigSource, ConfigValue, IsolationLevel, Leader,
+    OffsetSpec, TopicConfigs, TopicPartition, cluster::Metadata,
 };
 use metadata_client::{CallError, api};
 use metadata_core::Record;
-use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use settings::{Configs, TopicConfig, broker_config, topic_config};
 use tokio::time::{Instant, sleep};
@@ -50,7 +43,9 @@ use crate::{
     BackupError,
     controllers::{Controllers, LEADER_TIMEOUT, topic_names},
     defaults::{BrokerDefaults, RECORD_SETTINGS},
-    share_states::ShareProgress,
+    feature::{ExportSource, Features, PartitionRanges, StateExport, state_topics},
+    group_offsets::{GroupOffset, MissingGroups},
+    state_topics::{StateTopic, TopicRole, is_internal_topic},
 };
 
 /// How many times to try to read all offsets while the markers are held back.
@@ -68,9 +63,6 @@ const METADATA_PAUSE: Duration = Duration::from_millis(100);
 
 /// The number of groups and topics that are read concurrently.
 pub(crate) const CONCURRENT_REQUESTS: usize = 16;
-
-/// An internal topic of Apache Kafka that DistributedMQ does not have.
-const KAFKA_INTERNAL_TOPIC: &str = "__remote_log_metadata";
 
 /// Apache Kafka defaults from which DistributedMQ deliberately differs. These values are copied
 /// only if an operator has set them explicitly.
@@ -103,27 +95,11 @@ pub(crate) struct Cut {
     /// The key-value store. Included only when all topics are backed up.
     pub(crate) keys: Option<KeyList>,
     pub(crate) groups: BTreeMap<String, CommittedOffsets>,
-    pub(crate) share_groups: BTreeMap<String, CommittedOffsets>,
-    /// The progress of share groups beyond their offsets.
-    pub(crate) finished: Vec<GroupOffset>,
+    pub(crate) feature_lines: Vec<GroupOffset>,
+    pub(crate) warnings: Vec<String>,
     /// Why some groups or their progress could not be read.
     pub(crate) missing_groups: Option<String>,
     pub(crate) topics: Vec<CutTopic>,
-}
-
-impl Cut {
-    /// Returns the share groups that may have finished records after their stored offsets. Only
-    /// the controllers of a DistributedMQ cluster report these records.
-    pub(crate) fn inexact_share_groups(&self) -> Vec<String> {
-        let is_behind = |(partition, start): (&TopicPartition, &CommittedOffset)| {
-            let topic = self.topics.iter().find(|topic| topic.name == partition.topic);
-            let index = usize::try_from(partition.partition.0).ok();
-            let range = topic.zip(index).and_then(|(topic, index)| *topic.partitions.get(index)?);
-            range.is_some_and(|(first, end)| start.offset.max(first) < end)
-        };
-        let groups = self.share_groups.iter().filter(|_| self.metadata.is_none());
-        groups.filter(|(_, offsets)| offsets.iter().any(is_behind)).map(|(id, _)| id.clone()).collect()
-    }
 }
 
 /// A topic at the time of the cut.
@@ -149,25 +125,6 @@ struct Selection {
     partitions: BTreeMap<TopicPartition, Uuid>,
 }
 
-/// Records the first failure to read groups, if the backup may be incomplete.
-struct MissingGroups {
-    is_allowed: bool,
-    reason: Option<String>,
-}
-
-impl MissingGroups {
-    /// Replaces an allowed failure with an empty result.
-    fn tolerate<T: Default>(&mut self, read: Result<T, impl Into<BackupError>>) -> Result<T, BackupError> {
-        match read.map_err(Into::into) {
-            Err(error) if self.is_allowed => {
-                self.reason.get_or_insert_with(|| error.to_string());
-                Ok(T::default())
-            }
-            read => read,
-        }
-    }
-}
-
 type Ends = BTreeMap<TopicPartition, Option<Offset>>;
 
 impl Source {
@@ -188,12 +145,13 @@ impl Source {
     pub(crate) async fn cut(
         &self,
         only: &BTreeSet<String>,
+        features: Features<'_>,
         allow_missing_groups: bool,
     ) -> Result<Cut, BackupError> {
         let deadline = Instant::now() + FAILOVER_TIMEOUT;
         let mut late_cuts = 0;
         loop {
-            let result = Box::pin(self.try_cut(only, allow_missing_groups)).await;
+            let result = Box::pin(self.try_cut(only, features, allow_missing_groups)).await;
             let is_unavailable = match &result {
                 Ok((cut, _)) => cut.topics.iter().any(|topic| topic.partitions.contains(&None)),
                 Err(error) => matches!(error, BackupError::Cluster(error) if error.is_retriable()),
@@ -210,7 +168,7 @@ impl Source {
         }
     }
 
-    async fn select(&self, only: &BTreeSet<String>) -> Result<Selection, BackupError> {
+    async fn select(&self, only: &BTreeSet<String>, state: &[StateTopic]) -> Result<Selection, BackupError> {
         let mut cluster = self.current_metadata(only).await?;
         // Read the snapshot after the topic names, so that it includes all those topics' settings.
         let metadata = match &self.controllers {
@@ -218,18 +176,28 @@ impl Source {
             None => None,
         };
         let is_requested = |name: &str| only.is_empty() || only.contains(name);
-        let is_copied = |name: &str| !is_internal_topic(name) || (name == JOBS_TOPIC && metadata.is_some());
+        let is_copied = |name: &str| {
+            !is_internal_topic(name)
+                || (TopicRole::Positions.find(state, name).is_some() && metadata.is_some())
+        };
         if let (Some(controllers), Some(metadata)) = (&self.controllers, &metadata) {
             let mut omitted = topic_names(metadata);
             omitted
                 .retain(|it| is_requested(it) && is_copied(it) && !cluster.topics.contains_key(it.as_str()));
-            controllers.check_not_hidden(omitted).await?;
+            if let Some(hidden) = controllers.find_hidden(omitted).await? {
+                return Err(BackupError::Request(format!(
+                    "the backup would lack topic `{hidden}`, which you may not describe; use a user with \
+                     Read on all topics, or select topics with --topic"
+                )));
+            }
         }
         cluster.topics.retain(|name, _| is_requested(name) && is_copied(name));
-        let is_registry =
-            |name: &str| name == SCHEMA_REGISTRY_TOPIC && metadata.as_deref().is_some_and(has_registry);
+        let is_cut_last = |name: &str| {
+            TopicRole::Definitions.find(state, name).is_some()
+                && metadata.as_deref().is_some_and(|records| topic_names(records).contains(name))
+        };
         if let Some(missing) =
-            only.iter().find(|name| !cluster.topics.contains_key(name.as_str()) && !is_registry(name))
+            only.iter().find(|name| !cluster.topics.contains_key(name.as_str()) && !is_cut_last(name))
         {
             return Err(BackupError::Request(format!("topic `{missing}` does not exist")));
         }
@@ -243,10 +211,11 @@ impl Source {
     async fn add_new_partitions(
         &self,
         only: &BTreeSet<String>,
+        state: &[StateTopic],
         selection: &mut Selection,
         ends: &mut Ends,
     ) -> Result<bool, BackupError> {
-        let later = self.select(only).await?;
+        let later = self.select(only, state).await?;
         let changed = later.partitions.iter().filter(|(it, id)| selection.partitions.get(it) != Some(id));
         let changed: Vec<TopicPartition> = changed.map(|(partition, _)| partition.clone()).collect();
         if changed.is_empty() {
@@ -269,9 +238,11 @@ impl Source {
     async fn try_cut(
         &self,
         only: &BTreeSet<String>,
+        features: Features<'_>,
         allow_missing: bool,
     ) -> Result<(Cut, bool), BackupError> {
-        let mut selection = self.select(only).await?;
+        let state = state_topics(features);
+        let mut selection = self.select(only, &state).await?;
         let broker_defaults = self.broker_defaults(&selection.cluster, selection.metadata.as_deref()).await?;
         let leaders = selection.cluster.topics.values().map(|topic| {
             (
@@ -285,12 +256,19 @@ impl Source {
             Some(controllers) => Some(controllers.metadata.call(&api::kv::snapshot()).await?),
             None => None,
         };
-        // Share groups can be read before the hold, since acknowledgements are never transactional.
-        let mut missing = MissingGroups { is_allowed: allow_missing, reason: None };
-        let (share_groups, mut progress) = self.read_share_groups(&selection, &mut missing).await?;
+        let mut missing = MissingGroups::new(allow_missing);
+        let source = ExportSource {
+            cluster: &self.cluster,
+            controllers: self.controllers.as_ref(),
+            metadata: selection.metadata.as_deref(),
+        };
+        let mut exports = Vec::new();
+        for feature in features {
+            exports.extend(feature.export(source, &mut missing).await?);
+        }
         let (groups, mut ends, is_whole) =
-            self.read_offsets(&partitions, &mut progress, &mut missing).await?;
-        let is_late = self.add_new_partitions(only, &mut selection, &mut ends).await?;
+            self.read_offsets(&partitions, &state, &mut exports, &mut missing).await?;
+        let is_late = self.add_new_partitions(only, &state, &mut selection, &mut ends).await?;
         let Selection { cluster, metadata, partitions } = selection;
         let partitions: Vec<TopicPartition> = partitions.into_keys().collect();
         let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
@@ -319,9 +297,12 @@ impl Source {
                 leaders,
             }
         });
-        let registry = Box::pin(self.cut_registry(metadata.as_deref())).await?;
-        let mut topics: Vec<_> = topics.chain(registry).collect();
+        let mut topics: Vec<_> = topics.collect();
+        for topic in state.iter().filter(|topic| topic.role == TopicRole::Definitions) {
+            topics.extend(Box::pin(self.cut_definitions(*topic, metadata.as_deref())).await?);
+        }
         topics.sort_by(|one, other| one.name.cmp(&other.name));
+        let ranges = ranges(&topics);
         let cut = Cut {
             cluster_id: cluster.cluster_id,
             has_whole_transactions: is_whole && !is_late,
@@ -329,39 +310,40 @@ impl Source {
             broker_defaults,
             keys,
             groups,
-            finished: progress.into_lines(&share_groups),
-            share_groups,
+            warnings: exports.iter().flat_map(|export| export.warnings(&ranges)).collect(),
+            feature_lines: exports.into_iter().flat_map(StateExport::into_lines).collect(),
             missing_groups: missing.reason,
             topics,
         };
         Ok((cut, is_late))
     }
 
-    /// Returns the topic of the schema registry, which every backup includes. Call this after all
-    /// other ends are read: the first registration can create the topic until then.
-    async fn cut_registry(
+    /// Cuts a topic that every backup includes. Call this after all other ends are read: the first
+    /// definition can create the topic until then.
+    async fn cut_definitions(
         &self,
+        StateTopic { name, contents, .. }: StateTopic,
         metadata: Option<&[Box<RawValue>]>,
     ) -> Result<Option<CutTopic>, BackupError> {
         let Some((controllers, metadata)) = self.controllers.as_ref().zip(metadata) else { return Ok(None) };
-        let only = BTreeSet::from([SCHEMA_REGISTRY_TOPIC.to_owned()]);
+        let only = BTreeSet::from([name.to_owned()]);
         let existing = controllers.metadata.call(&api::latest_topics()).await?;
-        let Some(found) = existing.into_iter().find(|it| it.topic_name.as_str() == SCHEMA_REGISTRY_TOPIC)
-        else {
-            if has_registry(metadata) {
-                controllers.check_not_hidden(only).await?;
+        let Some(found) = existing.into_iter().find(|it| it.topic_name.as_str() == name) else {
+            if topic_names(metadata).contains(name) && controllers.find_hidden(only).await?.is_some() {
+                return Err(BackupError::Request(format!(
+                    "the backup would lack the {contents} of its records; use a user with Read on `{name}`"
+                )));
             }
             return Ok(None);
         };
         let known = self.current_metadata(&only).await?;
-        let Some(topic) = known.topics.get(SCHEMA_REGISTRY_TOPIC) else { return Ok(None) };
-        let partitions: Vec<_> =
-            topic.partition_ids().map(|id| TopicPartition::new(SCHEMA_REGISTRY_TOPIC, id)).collect();
+        let Some(topic) = known.topics.get(name) else { return Ok(None) };
+        let partitions: Vec<_> = topic.partition_ids().map(|id| TopicPartition::new(name, id)).collect();
         let ends = self.offsets(&partitions, OffsetSpec::Latest).await;
         let starts = self.offsets(&partitions, OffsetSpec::Earliest).await;
         let range = |partition| Some(((*starts.get(partition)?)?, (*ends.get(partition)?)?));
         Ok(Some(CutTopic {
-            name: SCHEMA_REGISTRY_TOPIC.to_owned(),
+            name: name.to_owned(),
             id: topic.id,
             replication_factor: topic.partitions.first().map_or(1, |partition| partition.replicas.len()),
             config: TopicConfig::new(&found.configs),
@@ -413,39 +395,25 @@ impl Source {
         Ok(defaults.differences(&topic_defaults(metadata)))
     }
 
-    /// Reads the offsets and the progress of all share groups.
-    async fn read_share_groups(
-        &self,
-        selection: &Selection,
-        missing: &mut MissingGroups,
-    ) -> Result<(BTreeMap<String, CommittedOffsets>, ShareProgress), BackupError> {
-        let mut ids = missing.tolerate(self.cluster.share_group_ids().await)?;
-        if missing.reason.is_some() {
-            ids = missing.tolerate(self.cluster.available_group_ids(true).await)?;
-        }
-        let groups = missing.tolerate(self.share_group_offsets(ids).await)?;
-        let progress = ShareProgress::read(self, selection.metadata.as_deref()).await;
-        Ok((groups, missing.tolerate(progress)?))
-    }
-
     /// Reads all groups' committed offsets, then the high watermarks. The returned flag is true if
     /// no transaction marker was written in the meantime.
     async fn read_offsets(
         &self,
         partitions: &[TopicPartition],
-        progress: &mut ShareProgress,
+        state: &[StateTopic],
+        exports: &mut [Box<dyn StateExport>],
         missing: &mut MissingGroups,
     ) -> Result<(BTreeMap<String, CommittedOffsets>, Ends, bool), BackupError> {
-        let (jobs, others): (Vec<_>, Vec<_>) =
-            partitions.iter().cloned().partition(|partition| partition.topic == JOBS_TOPIC);
+        let (first, others): (Vec<_>, Vec<_>) =
+            partitions.iter().cloned().partition(|it| TopicRole::Positions.find(state, &it.topic).is_some());
         let mut attempt = 1;
         loop {
             let since = Instant::now();
             let is_held = self.hold_markers(HOLD_MS_MAX).await;
-            let marks = async {
+            let refresh = async {
                 // Whole transactions matter more, so the last attempt has all the time for them.
                 if attempt < ATTEMPTS {
-                    progress.refresh_redrives(self).await;
+                    join_all(exports.iter_mut().map(|export| export.refresh())).await;
                 }
             };
             let groups = async {
@@ -455,8 +423,8 @@ impl Source {
                     None => self.groups().await,
                 }
             };
-            let (groups, ()) = join(Box::pin(groups), marks).await;
-            let mut ends = self.offsets(&jobs, OffsetSpec::Latest).await;
+            let (groups, ()) = join(Box::pin(groups), refresh).await;
+            let mut ends = self.offsets(&first, OffsetSpec::Latest).await;
             ends.extend(self.offsets(&others, OffsetSpec::Latest).await);
             let in_time = since.elapsed() < Duration::from_millis(HOLD_MS_MAX);
             // Another backup may have ended the hold.
@@ -507,47 +475,6 @@ impl Source {
         Ok(groups.into_iter().filter(|(_, offsets)| !offsets.is_empty()).collect())
     }
 
-    /// Returns the first unfinished offsets of all share groups.
-    ///
-    /// # Errors
-    /// Returns an error if a broker does not respond or refuses.
-    pub async fn share_groups(&self) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
-        self.share_group_offsets(self.cluster.share_group_ids().await?).await
-    }
-
-    /// Returns the first unfinished offsets of these share groups.
-    ///
-    /// # Errors
-    /// Returns an error if a broker does not respond or refuses.
-    pub async fn share_group_offsets(
-        &self,
-        ids: BTreeSet<String>,
-    ) -> Result<BTreeMap<String, CommittedOffsets>, BackupError> {
-        let read = stream::iter(ids).map(async |id| {
-            // A converted consumer group keeps its committed offsets in a topic until it polls it.
-            // They are read first, because that poll deletes them.
-            let mut offsets = match self.cluster.committed_offsets(&id).await {
-                Err(ClusterError::Refused { code: ErrorCode::GROUP_ID_NOT_FOUND, .. }) => {
-                    CommittedOffsets::new()
-                }
-                committed => committed?,
-            };
-            for committed in offsets.values_mut() {
-                committed.metadata.clear();
-            }
-            if self.controllers.is_some() {
-                offsets.extend(self.cluster.share_offsets(&id).await?);
-            } else {
-                // Other brokers can report a start offset before the first unfinished one.
-                for (partition, (offset, _)) in self.cluster.share_lags(&id).await? {
-                    offsets.insert(partition, CommittedOffset { offset, metadata: String::new() });
-                }
-            }
-            Ok::<_, BackupError>((id, offsets))
-        });
-        read.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await
-    }
-
     async fn offsets(&self, partitions: &[TopicPartition], spec: OffsetSpec) -> Ends {
         let specs = partitions.iter().map(|partition| (partition.clone(), spec));
         self.cluster.offsets_within(IsolationLevel::ReadUncommitted, specs, LEADER_TIMEOUT).await
@@ -587,13 +514,14 @@ impl Source {
     }
 }
 
-fn has_registry(metadata: &[Box<RawValue>]) -> bool {
-    topic_names(metadata).contains(SCHEMA_REGISTRY_TOPIC)
-}
-
-/// Whether the topic is internal. Backups copy only two of them: `__jobs` and `__schema_registry`.
-pub fn is_internal_topic(name: &str) -> bool {
-    INTERNAL_TOPICS.contains(&name) || name == KAFKA_INTERNAL_TOPIC
+fn ranges(topics: &[CutTopic]) -> PartitionRanges {
+    let mut ranges = PartitionRanges::new();
+    for topic in topics {
+        for (id, range) in (0..).map(PartitionId).zip(&topic.partitions) {
+            ranges.extend(range.map(|range| (TopicPartition::new(topic.name.clone(), id), range)));
+        }
+    }
+    ranges
 }
 
 /// Returns the values that topics inherit from cluster-wide broker settings.
@@ -628,37 +556,6 @@ fn is_other_default(name: &str, inherited: &ConfigValue) -> bool {
     let is_built_in = inherited.source == ConfigSource::Default
         && KAFKA_DEFAULTS.contains(&(name, inherited.value.as_str()));
     !setting.is_fixed() && !is_built_in && inherited.value != setting.default
-}
-
-/// A group's committed offset for one partition, stored as one line of the group offsets file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct GroupOffset {
-    pub group: String,
-    pub topic: String,
-    pub partition: PartitionId,
-    /// The offset of the next record to read.
-    pub offset: Offset,
-    /// The metadata string that the client committed with the offset.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub metadata: String,
-    /// Whether the group is a share group, in which case `offset` is its first unfinished offset.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub share: bool,
-    /// The first and last offsets of records that a share group has finished. A line that has them
-    /// does not set the group's offset.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub finished: Vec<[Offset; 2]>,
-    /// The records that a share group has received, but not finished. A line that has them does not
-    /// set the group's offset either.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unfinished: Vec<UnfinishedRange>,
-}
-
-impl GroupOffset {
-    pub(crate) fn sets_offset(&self) -> bool {
-        self.finished.is_empty() && self.unfinished.is_empty()
-    }
 }
 
 #[cfg(test)]

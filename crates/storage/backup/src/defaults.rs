@@ -123,16 +123,14 @@ impl BrokerDefaults {
     /// `source` has the defaults that were set in the topic's original cluster. The topic keeps
     /// them. It keeps a built-in default only if a broker here is stricter.
     pub fn protect(&self, configs: &mut Configs, source: &Configs) {
-        let has_dead_letters = TopicConfig::new(configs).accepts_dead_letters;
+        let config = TopicConfig::new(configs);
         for name in RECORD_SETTINGS {
             let original = value_of(source, name);
             let is_changed = self.brokers.iter().any(|broker| {
                 let value = value_of(&broker.effective, name);
                 if source.contains_key(name) { value != original } else { is_stricter(name, value, original) }
             });
-            let is_inherited =
-                !has_dead_letters || topic_config::DEAD_LETTER_DEFAULTS.iter().all(|(own, _)| *own != name);
-            if is_changed && is_inherited {
+            if is_changed && config.inherits(name) {
                 configs.entry(name.to_owned()).or_insert_with(|| original.to_owned());
             }
         }

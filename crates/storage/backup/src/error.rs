@@ -7,8 +7,6 @@ use kafka_client::{ClusterError, ConsumeError};
 use metadata_client::CallError;
 use object_storage::StorageError;
 
-use crate::schemas::RegistryFailure;
-
 /// A backup cannot be created, read or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -24,9 +22,9 @@ pub enum BackupError {
     /// A controller or a broker's REST API did not respond or refused the request.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// A schema registry did not respond or refused the request.
-    #[error(transparent)]
-    Registry(#[from] RegistryFailure),
+    /// The service of a feature did not respond.
+    #[error("{0}")]
+    Unavailable(String),
     /// A broker sent invalid records.
     #[error("{partition}: {source}")]
     Records { partition: String, source: ObjectError },

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::{
     MetadataKey,
-    cut::GroupOffset,
+    group_offsets::GroupOffset,
     manifest::{Manifest, MissingRange, ObjectRef, PartitionBackup, StoredFile, StoredKeys, TopicBackup},
     verify::verify,
 };
@@ -76,9 +76,7 @@ fn group_offset() -> GroupOffset {
         partition: PartitionId(0),
         offset: Offset(5),
         metadata: "note".to_owned(),
-        share: true,
-        finished: Vec::new(),
-        unfinished: Vec::new(),
+        feature_fields: [("share".to_owned(), json!(true))].into_iter().collect(),
     }
 }
 
@@ -126,7 +124,7 @@ async fn a_backup_of_format_1_can_be_read() {
     assert!(directory.exists(), "{} is missing", directory.display());
     let storage = open();
     let stored = Manifest::load(&storage, "latest").await.unwrap();
-    let damage = verify(&storage, &stored, Some(&key), false).await.unwrap().damage;
+    let damage = verify(&[], &storage, &stored, Some(&key), false).await.unwrap().damage;
     assert!(damage.is_empty(), "{damage:?}");
     let files: [StoredFile; 3] = stored.files().cloned().collect::<Vec<_>>().try_into().unwrap();
     let object_bytes = storage.get(OBJECT).await.unwrap().len() as u64;
@@ -164,8 +162,8 @@ async fn a_wrong_key_is_an_error_and_not_damage() {
     let (storage, key, manifest) = new_backup().await;
     let wrong = MetadataKey::parse(&"1f".repeat(32)).unwrap();
     for quick in [false, true] {
-        assert!(verify(&storage, &manifest, Some(&key), quick).await.unwrap().damage.is_empty());
-        let refused = verify(&storage, &manifest, Some(&wrong), quick).await.err().unwrap();
+        assert!(verify(&[], &storage, &manifest, Some(&key), quick).await.unwrap().damage.is_empty());
+        let refused = verify(&[], &storage, &manifest, Some(&wrong), quick).await.err().unwrap();
         assert_eq!(refused.to_string(), "the key does not match the backup");
     }
 }

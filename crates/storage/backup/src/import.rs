@@ -19,10 +19,10 @@ use crate::{BackupError, controllers::Controllers, copy::name_of};
 const REQUEST_BYTES: usize = 8 << 20;
 
 /// How long to retry while a partition has no leader.
-pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
+pub const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The back-off between attempts. Brokers learn of a new topic or leader epoch within milliseconds.
-pub(crate) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
+pub const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(10), Duration::from_millis(200));
 
 /// The request timeout. The broker may wait up to 20 s for its followers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -158,7 +158,7 @@ pub async fn wait_until_writable(
 }
 
 /// Whether the same request may succeed later. Retrying is safe because duplicates are skipped.
-pub(crate) fn is_temporary(error: &CallError) -> bool {
+pub fn is_temporary(error: &CallError) -> bool {
     match error {
         CallError::Problem(problem) => problem.status >= 500 || problem.code == ErrorCode::ReadOnlyTopic,
         CallError::NoResponse(_)

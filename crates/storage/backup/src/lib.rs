@@ -11,7 +11,7 @@
 //! | [`defaults`] | keeps the defaults of another cluster from deleting copied records |
 //! | `keys` | copies and restores the key-value store |
 //! | [`import`] | sends record batches to a topic, where they keep their offsets |
-//! | [`schemas`] | copies schemas between registries, where they keep their ids |
+//! | [`feature`] | the trait through which features export, check and import their state |
 //! | [`create`], [`verify`], [`expire`], [`restore`] | the operations of `dmq backup` |
 //!
 //! The source can be any cluster that implements the Kafka protocol. `OVERVIEW.md` describes the
@@ -27,16 +27,17 @@ pub mod defaults;
 mod encryption;
 mod error;
 pub mod expire;
+pub mod feature;
 #[cfg(test)]
 mod golden;
+pub mod group_offsets;
 pub mod import;
 mod keys;
 pub mod manifest;
 mod names;
 pub mod replicas;
 pub mod restore;
-pub mod schemas;
-mod share_states;
+mod state_topics;
 pub mod verify;
 
 use futures_util::future::LocalBoxFuture;
@@ -45,6 +46,7 @@ pub use controllers::Controllers;
 pub use encryption::MetadataKey;
 pub use error::BackupError;
 pub use keys::is_internal_key;
+pub use state_topics::{StateTopic, TopicRole, is_internal_topic};
 
 /// A boxed backup operation. Boxing compiles the future in this crate rather than in the binary.
 pub type BackupTask<'a, T> = LocalBoxFuture<'a, Result<T, BackupError>>;

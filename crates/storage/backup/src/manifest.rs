@@ -54,7 +54,7 @@ pub struct Manifest {
     /// The key-value store. Absent if it was never used or if the backup is partial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<StoredKeys>,
-    /// The topics, sorted by name. `__jobs` and `__schema_registry` are the only internal ones.
+    /// The topics, sorted by name. The internal ones hold the state of features.
     pub topics: Vec<TopicBackup>,
 }
 
@@ -353,7 +353,7 @@ impl StoredFile {
     }
 
     /// Reads all values.
-    pub(crate) async fn read<T: for<'a> Deserialize<'a>>(
+    pub async fn read<T: for<'a> Deserialize<'a>>(
         &self,
         storage: &ObjectStorage,
         key: Option<&MetadataKey>,

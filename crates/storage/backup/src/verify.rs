@@ -2,17 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::topic_name::SCHEMA_REGISTRY_TOPIC;
 use futures_util::{StreamExt as _, stream};
 use http_api::kv::KeyInfo;
 use object_storage::ObjectStorage;
 
 use crate::{
     BackupError, BackupTask, MetadataKey,
-    cut::GroupOffset,
+    feature::Features,
+    group_offsets::GroupOffset,
     manifest::{Manifest, ObjectRef, StoredFile},
     names::{BACKUPS, OBJECTS},
-    schemas::read_backup,
 };
 
 /// The number of objects that are read concurrently. Each can be up to 64 MiB.
@@ -35,6 +34,7 @@ pub struct VerifiedBackup {
 /// Returns [`BackupError`] if the storage does not respond, or if the key is wrong. Damage is part
 /// of the result.
 pub fn verify<'a>(
+    features: Features<'a>,
     storage: &'a ObjectStorage,
     manifest: &'a Manifest,
     key: Option<&'a MetadataKey>,
@@ -62,8 +62,10 @@ pub fn verify<'a>(
         while let Some(checked) = checks.next().await {
             verified.damage.extend(damage_of(checked)?);
         }
-        if let Some(topic) = manifest.topic(SCHEMA_REGISTRY_TOPIC).filter(|_| verified.damage.is_empty()) {
-            verified.damage.extend(damage_of(read_backup(storage, topic).await.map(drop))?);
+        if verified.damage.is_empty() {
+            for feature in features {
+                verified.damage.extend(damage_of(feature.verify(storage, manifest).await)?);
+            }
         }
         verified.damage.extend(damage_of_encrypted(check_metadata(storage, manifest, key).await)?);
         verified
@@ -71,6 +73,8 @@ pub fn verify<'a>(
             .extend(damage_of(manifest.groups.read::<GroupOffset>(storage, None).await.map(drop))?);
         verified.damage.extend(damage_of_encrypted(check_keys(storage, manifest, key).await)?);
         verified.damage.sort();
+        // A feature can report the same damaged file.
+        verified.damage.dedup();
         Ok(verified)
     })
 }

@@ -92,7 +92,7 @@ async fn stored() -> (SimulatedStorage, ObjectStorage) {
 async fn all_are_intact(storage: &ObjectStorage) -> bool {
     for id in manifest::ids(storage).await.unwrap() {
         let manifest = Manifest::load(storage, &id).await.unwrap();
-        if !verify(storage, &manifest, None, true).await.unwrap().damage.is_empty() {
+        if !verify(&[], storage, &manifest, None, true).await.unwrap().damage.is_empty() {
             return false;
         }
     }

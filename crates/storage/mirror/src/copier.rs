@@ -17,12 +17,10 @@ use kafka_client::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, Star
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
+    buffers::BufferSizes,
     definition::{MissingRecords, PartitionFailure, Report},
     partition_copy::{CopyClients, CopyError, Imported, Located, PartitionImport, PartitionPlan, locate},
 };
-
-/// The size of buffered records at which the copier stops fetching.
-const QUEUE_BYTES: usize = 32 << 20;
 
 /// The maximum size up to which several fetch results are merged into one import request.
 const MERGED_BYTES: usize = 512 << 10;
@@ -174,7 +172,9 @@ impl Copier {
     /// [`fetch`](Self::fetch).
     pub(crate) async fn advance(&mut self) -> Option<FetchStart> {
         let now = Instant::now();
-        let can_fetch = self.queued_bytes < QUEUE_BYTES && self.next_fetch <= now;
+        let sizes = BufferSizes::current();
+        self.consumer.set_fetch_max_bytes(sizes.fetch_bytes);
+        let can_fetch = self.queued_bytes < sizes.queue_bytes && self.next_fetch <= now;
         let wake = if self.next_fetch > now { self.next_fetch } else { now + IDLE_TIME };
         tokio::select! {
             Some(step) = self.steps.next() => self.finish(step),

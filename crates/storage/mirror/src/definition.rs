@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use backup::cut::is_internal_topic;
+use backup::is_internal_topic;
 use common::{Offset, PartitionId};
 use explain::text::count;
 use kafka_client::cluster::Metadata;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use uuid::Uuid;
 
 /// The maximum number of missing ranges that are kept for each topic.
@@ -26,9 +27,9 @@ pub struct MirrorDefinition {
     /// own disk, so that the cluster stores no secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_config: Option<PathBuf>,
-    /// The URLs of the source's schema registry, if it is copied.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub schemas: Option<String>,
+    /// The settings of the features that copy their state, by the name of the feature.
+    #[serde(flatten)]
+    pub features: BTreeMap<String, Value>,
     /// The number of replicas of new topics, instead of the one at the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<usize>,

@@ -14,15 +14,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Mirror, MirrorError,
+    buffers::BufferSizes,
     definition::{MirroredTopic, Phase},
     record_scan::{offset, scan},
 };
 
 /// The minimum pause between two searches for marked partitions.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The number of keys in memory, about 50 MB. More keys are compared in several passes.
-const KEYS_MAX: usize = 1_000_000;
 
 /// How often the records are read that have arrived during a comparison.
 const ROUNDS: usize = 3;
@@ -64,7 +62,7 @@ async fn verify(
     let mut revived = 0;
     let mut next_hash = Some(0);
     while let Some(first) = next_hash {
-        let mut keys = LiveKeys::new(first, KEYS_MAX);
+        let mut keys = LiveKeys::new(first, BufferSizes::current().keys);
         compare((&mirror.target.cluster, &here), (&mirror.source.cluster, &there), &mut keys).await?;
         // Retention has removed earlier records, not a tombstone.
         let start = offset(&mirror.source.cluster, &there, OffsetSpec::Earliest).await?;
@@ -96,7 +94,7 @@ pub(crate) async fn find_at_source(
     let mut found = Vec::new();
     let mut next_hash = Some(0);
     while let Some(first) = next_hash.filter(|_| found.len() < limit) {
-        let mut keys = LiveKeys::new(first, KEYS_MAX);
+        let mut keys = LiveKeys::new(first, BufferSizes::current().keys);
         compare((&mirror.source.cluster, there), (&mirror.target.cluster, here), &mut keys).await?;
         next_hash = keys.end;
         found.extend(keys.offsets.into_values().filter(is_compared).take(limit - found.len()));

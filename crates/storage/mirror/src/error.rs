@@ -26,3 +26,10 @@ pub enum MirrorError {
     #[error("{0}")]
     Request(String),
 }
+
+impl MirrorError {
+    /// Whether the error is a permanent rejection of one group, which need not affect the others.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Self::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
+    }
+}

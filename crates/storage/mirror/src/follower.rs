@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use backup::{cut::is_internal_topic, defaults::BrokerDefaults};
+use backup::{defaults::BrokerDefaults, is_internal_topic};
 use common::{LeaderEpoch, Revision};
 use http_api::TopicInfo;
 use kafka_client::{
@@ -21,8 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::{
     Mirror, MirrorError,
     definition::{MirroredTopic, PartitionFailure, Phase, REPLACED_TOPIC, Report},
-    groups::{GroupCopier, LogEnds, positions},
-    offsets::MirrorOffsets,
+    feature::Features,
+    groups::{GroupCopier, positions},
+    offsets::{LogEnds, MirrorOffsets},
     origin,
     partition_copy::{PartitionPlan, raise_epochs},
     store::{Side, Stored},
@@ -80,11 +81,11 @@ pub(crate) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub(crate) fn new(mirror: &'a Mirror, exchange: &'a RefCell<Exchange>) -> Self {
+    pub(crate) fn new(features: Features<'a>, mirror: &'a Mirror, exchange: &'a RefCell<Exchange>) -> Self {
         Self {
             mirror,
             exchange,
-            groups: GroupCopier::new(mirror, Side::Target).skip_unavailable(),
+            groups: GroupCopier::new(features, mirror, Side::Target).skip_unavailable(),
             next_read: Instant::now(),
             pause: CHECK_INTERVAL,
             is_releasing: false,
@@ -99,10 +100,7 @@ impl<'a> Follower<'a> {
             match self.check().await {
                 Ok(true) => {}
                 Ok(false) => return,
-                Err(error) => {
-                    let mirror = &self.mirror.name;
-                    tracing::warn!(event = "mirror.not_followed", %mirror, "{error}");
-                }
+                Err(error) => self.mirror.warn_not_followed(&error),
             }
             self.wait().await;
         }

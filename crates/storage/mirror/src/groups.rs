@@ -1,5 +1,4 @@
-//! Copies the committed offsets of consumer groups, and the first unfinished offsets of share
-//! groups, to one of the two clusters.
+//! Copies the offsets of groups to one of the two clusters.
 //!
 //! A group can start using the receiving cluster at any time, and its offsets there must then be
 //! left alone. The mirror detects this when the group's offset differs from the last one that the
@@ -8,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use backup::cut::Source;
 use common::{Offset, PartitionId, Revision};
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use kafka_client::{
     Cluster, ClusterError, CommittedOffset, CommittedOffsets, ErrorCode, RequestError, TopicPartition,
 };
@@ -17,6 +17,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{
     Mirror, MirrorError,
+    feature::{Features, GroupType, group_types},
+    offsets::LogEnds,
     store::{Side, Stored, WrittenOffsets},
 };
 
@@ -27,21 +29,18 @@ const CONCURRENT_REQUESTS: usize = 16;
 /// value.
 const RANGE_PARTITIONS: i32 = 1_000;
 
-/// An offset for each partition, or `None` if it is unknown.
-pub(crate) type LogEnds = BTreeMap<TopicPartition, Option<Offset>>;
-
 /// The offsets that the mirror has written, keyed by group and partition range.
 type KnownOffsets = BTreeMap<String, Stored<WrittenOffsets>>;
 
 /// The result of a copy.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct CopiedGroups {
     /// The number of groups whose offsets are copied.
     pub(crate) copied: usize,
     /// The groups that use the receiving cluster, or have used it, and keep their offsets there.
     pub(crate) skipped: BTreeSet<String>,
-    /// The share groups that the receiving cluster does not support.
-    pub(crate) unsupported: BTreeSet<String>,
+    /// The groups that the receiving cluster does not support, with their types.
+    pub(crate) unsupported: BTreeMap<String, &'static str>,
     /// The groups whose offsets the source has refused, with the reasons.
     pub(crate) refused: BTreeMap<String, String>,
 }
@@ -49,13 +48,12 @@ pub(crate) struct CopiedGroups {
 /// Copies the offsets of all groups that are not already using the receiving cluster.
 #[derive(Debug)]
 pub(crate) struct GroupCopier<'a> {
-    consumers: OffsetCopier<'a>,
-    shares: OffsetCopier<'a>,
+    copiers: Vec<OffsetCopier<'a>>,
 }
 
 impl<'a> GroupCopier<'a> {
     /// `side` is the cluster that receives the offsets.
-    pub(crate) fn new(mirror: &'a Mirror, side: Side) -> Self {
+    pub(crate) fn new(features: Features<'a>, mirror: &'a Mirror, side: Side) -> Self {
         let copier = |kind| OffsetCopier {
             mirror,
             kind,
@@ -65,20 +63,23 @@ impl<'a> GroupCopier<'a> {
             known: None,
             copied: BTreeMap::new(),
         };
-        Self { consumers: copier(GroupKind::Consumer), shares: copier(GroupKind::Share) }
+        let kinds = [GroupKind::Consumer].into_iter().chain(group_types(features).map(GroupKind::Feature));
+        Self { copiers: kinds.map(copier).collect() }
     }
 
     /// Makes [`copy`](Self::copy) change nothing.
     pub(crate) fn dry_run(mut self) -> Self {
-        self.consumers.is_dry_run = true;
-        self.shares.is_dry_run = true;
+        for copier in &mut self.copiers {
+            copier.is_dry_run = true;
+        }
         self
     }
 
     /// Makes [`copy`](Self::copy) omit groups that have no coordinator, instead of failing.
     pub(crate) fn skip_unavailable(mut self) -> Self {
-        self.consumers.skips_unavailable = true;
-        self.shares.skips_unavailable = true;
+        for copier in &mut self.copiers {
+            copier.skips_unavailable = true;
+        }
         self
     }
 
@@ -89,29 +90,30 @@ impl<'a> GroupCopier<'a> {
         &mut self,
         translate: &dyn Fn(CommittedOffsets) -> CommittedOffsets,
     ) -> Result<CopiedGroups, MirrorError> {
-        let (consumers, shares) = tokio::join!(self.consumers.copy(translate), self.shares.copy(translate));
-        let mut all = consumers?;
-        let shares = shares?;
-        all.copied += shares.copied;
-        all.skipped.extend(shares.skipped);
-        all.unsupported = shares.unsupported;
-        all.refused.extend(shares.refused);
+        let mut all = CopiedGroups::default();
+        for copied in join_all(self.copiers.iter_mut().map(|copier| copier.copy(translate))).await {
+            let copied = copied?;
+            all.copied += copied.copied;
+            all.skipped.extend(copied.skipped);
+            all.unsupported.extend(copied.unsupported);
+            all.refused.extend(copied.refused);
+        }
         Ok(all)
     }
 }
 
 /// The type of a group. Each type has its own offset APIs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum GroupKind {
+#[derive(Debug, Clone, Copy)]
+enum GroupKind<'a> {
     Consumer,
-    Share,
+    Feature(&'a dyn GroupType),
 }
 
 /// Copies the offsets of the groups of one kind.
 #[derive(Debug)]
 struct OffsetCopier<'a> {
     mirror: &'a Mirror,
-    kind: GroupKind,
+    kind: GroupKind<'a>,
     /// The cluster that receives the offsets.
     side: Side,
     is_dry_run: bool,
@@ -137,16 +139,12 @@ impl<'a> OffsetCopier<'a> {
     ) -> Result<CopiedGroups, MirrorError> {
         let Mirror { name, store, source, target, .. } = self.mirror;
         let sender = if self.side == Side::Target { source } else { target };
-        let ids = match self.kind {
-            kind if self.skips_unavailable => {
-                sender.cluster.available_group_ids(kind == GroupKind::Share).await?
-            }
-            GroupKind::Consumer => sender.cluster.group_ids().await?,
-            GroupKind::Share => sender.cluster.share_group_ids().await?,
-        };
         let groups = match self.kind {
-            GroupKind::Consumer => sender.group_offsets(ids).await?,
-            GroupKind::Share => sender.share_group_offsets(ids).await?,
+            GroupKind::Consumer if self.skips_unavailable => {
+                sender.group_offsets(sender.cluster.available_group_ids(false).await?).await?
+            }
+            GroupKind::Consumer => sender.group_offsets(sender.cluster.group_ids().await?).await?,
+            GroupKind::Feature(kind) => kind.read_all(sender, self.skips_unavailable).await?,
         };
         let mut groups: BTreeMap<String, CommittedOffsets> =
             groups.into_iter().map(|(group, offsets)| (group, translate(offsets))).collect();
@@ -159,7 +157,10 @@ impl<'a> OffsetCopier<'a> {
         self.forget_deleted_groups().await?;
         groups.retain(|group, _| !self.copied.contains_key(group));
         // A poll over REST has converted these groups here, so the source has the other type.
-        let converted = if self.kind == GroupKind::Share && self.side == Side::Source && !groups.is_empty() {
+        let converted = if matches!(self.kind, GroupKind::Feature(_))
+            && self.side == Side::Source
+            && !groups.is_empty()
+        {
             source.cluster.available_group_ids(false).await?
         } else {
             BTreeSet::new()
@@ -169,7 +170,7 @@ impl<'a> OffsetCopier<'a> {
         let copies = stream::iter(groups).map(async |(group, offsets)| {
             let kind = if converted.contains(&group) { GroupKind::Consumer } else { copier.kind };
             let copy = match copier.copy_group(&group, kind, &offsets, before).await {
-                Err(error) if !is_refusal(&error) && !is_unsupported(&error) => return Err(error),
+                Err(error) if !error.is_refusal() && !is_unsupported(&error) => return Err(error),
                 copy => copy,
             };
             Ok::<_, MirrorError>((group, offsets, copy))
@@ -185,16 +186,18 @@ impl<'a> OffsetCopier<'a> {
         copies: Vec<(String, CommittedOffsets, Result<GroupCopy, MirrorError>)>,
     ) -> Result<CopiedGroups, MirrorError> {
         let mut skipped = BTreeSet::new();
-        let mut unsupported = BTreeSet::new();
+        let mut unsupported = BTreeMap::new();
         let mut refusal = None;
         let mut refused = BTreeMap::new();
         for (group, offsets, copy) in copies {
+            if let GroupKind::Feature(kind) = self.kind
+                && copy.as_ref().is_err_and(is_unsupported)
+            {
+                unsupported.insert(group, kind.name());
+                continue;
+            }
             let copy = match copy {
                 Ok(copy) => copy,
-                Err(error) if self.kind == GroupKind::Share && is_unsupported(&error) => {
-                    unsupported.insert(group);
-                    continue;
-                }
                 Err(error) if self.side == Side::Source => {
                     refused.insert(group, error.to_string());
                     continue;
@@ -233,14 +236,14 @@ impl<'a> OffsetCopier<'a> {
     async fn copy_group(
         &self,
         group: &str,
-        kind: GroupKind,
+        kind: GroupKind<'a>,
         offsets: &CommittedOffsets,
         before: &KnownOffsets,
     ) -> Result<GroupCopy, MirrorError> {
         let (cluster, prefix) = self.receiver();
         let current = match kind {
             GroupKind::Consumer => cluster.committed_offsets(group).await?,
-            GroupKind::Share => cluster.share_offsets(group).await?,
+            GroupKind::Feature(kind) => kind.read(cluster, group).await?,
         };
         let mut plan = GroupPlan::new(group, prefix, offsets, &current, before);
         if self.side == Side::Target {
@@ -260,7 +263,7 @@ impl<'a> OffsetCopier<'a> {
         }
         let written = match kind {
             GroupKind::Consumer => cluster.set_committed_offsets(group, &plan.offsets).await,
-            GroupKind::Share => cluster.set_share_offsets(group, &plan.offsets).await,
+            GroupKind::Feature(kind) => kind.write(cluster, group, &plan.offsets).await,
         };
         match written {
             Ok(()) => copy.known.values_mut().for_each(|stored| keep_last(&mut stored.value)),
@@ -304,22 +307,36 @@ impl<'a> OffsetCopier<'a> {
     }
 }
 
+/// Returns the offsets of the groups of all types.
+pub(crate) async fn all_offsets(
+    features: Features<'_>,
+    cluster: &Source,
+) -> Result<BTreeMap<String, CommittedOffsets>, MirrorError> {
+    let mut groups = cluster.groups().await?;
+    for kind in group_types(features) {
+        groups.extend(kind.read_all(cluster, false).await?);
+    }
+    Ok(groups)
+}
+
 /// Stores the offsets that all groups have at the source in these topics. A switch back replaces
 /// only these, also for groups whose offsets were not copied because they moved earlier.
 /// `ends` contains the local log end offsets.
 pub(crate) async fn store_source_offsets(
+    features: Features<'_>,
     mirror: &Mirror,
     topics: &BTreeMap<String, String>,
     ends: &LogEnds,
 ) -> Result<(), MirrorError> {
     let Mirror { name, store, source, target, .. } = mirror;
-    let mut local_groups = target.groups().await?;
-    local_groups.extend(target.share_groups().await?);
+    let local_groups = all_offsets(features, target).await?;
     let mut groups: Vec<_> = source.groups().await?.into_iter().collect();
-    for (group, offsets) in source.share_groups().await? {
-        // The reported start offsets can be lower than the copied ones, and can reach them later.
-        groups.push((group.clone(), source.cluster.share_offsets(&group).await?));
-        groups.push((group, offsets));
+    for kind in group_types(features) {
+        for (group, offsets) in kind.read_all(source, false).await? {
+            // The stored offsets can be lower than the copied ones, and can reach them later.
+            groups.push((group.clone(), kind.read(&source.cluster, &group).await?));
+            groups.push((group, offsets));
+        }
     }
     let mut ranges: BTreeMap<String, WrittenOffsets> = BTreeMap::new();
     for (group, offsets) in groups {
@@ -363,11 +380,6 @@ fn range_name(group_hash: &str, topic: &str, partition: PartitionId) -> String {
 /// Unlike after a later reset, a lower local offset does not mean that records should be repeated.
 fn ahead_name(range: &str) -> String {
     format!("{range}/ahead")
-}
-
-/// Whether the error is a permanent rejection of one group, which need not affect the others.
-pub(crate) fn is_refusal(error: &MirrorError) -> bool {
-    matches!(error, MirrorError::Cluster(ClusterError::Refused { code, .. }) if !code.is_retriable())
 }
 
 /// Whether a cluster does not implement an API, or has disabled it.

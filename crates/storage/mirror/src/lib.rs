@@ -9,40 +9,42 @@
 //! | [`definition`], [`store`] | the state of a mirror, in the key-value store of the controllers |
 //! | `follower` | follows the topics, settings and groups of the source |
 //! | `copier`, `partition_copy` | copy the records |
+//! | `buffers` | divides the memory among the mirrors of a process |
 //! | `deleted_keys` | finds keys whose tombstones the mirror has missed |
-//! | `dead_letters` | finds the dead letters of a group, and the redriven ones among them |
-//! | `checks` | the conditions of a promotion and of a switch back |
+//! | [`feature`] | the trait through which features copy and check their state |
+//! | [`check`], `checks` | the conditions of a promotion and of a switch back |
 //! | [`runner`] | selects the process that copies |
 //! | [`recovery`] | suspends the mirrors in a recovered key-value store |
 //! | [`permissions`] | compares and copies ACLs and quotas |
-//! | [`schemas`] | copies and promotes the schema registry |
 //! | [`plan`], [`status`], [`promote`], [`switch_back`] | the operations of `dmq mirror` |
 //!
 //! `OVERVIEW.md` describes the rules and the failures that they prevent.
 //! `docs/operate/migration.md` is the guide for operators.
 
+mod buffers;
+pub mod check;
 mod checks;
 mod copier;
-mod dead_letters;
 pub mod definition;
 mod deleted_keys;
 mod error;
+pub mod feature;
 mod follower;
 mod groups;
 mod mirror;
 mod offset_map;
-mod offsets;
+pub mod offsets;
 mod origin;
 mod partition_copy;
 pub mod permissions;
 pub mod plan;
 mod principals;
 pub mod promote;
-mod record_scan;
+pub mod record_scan;
 pub mod recovery;
 mod returned_records;
 pub mod runner;
-pub mod schemas;
+pub mod selection;
 mod source_writer;
 pub mod status;
 pub mod store;

@@ -1,28 +1,19 @@
 //! [`Mirror`]: a mirror with connections to both clusters.
 
-use std::{cell::RefCell, path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use backup::{Controllers, cut::Source};
 use kafka_client::{Address, ClusterOptions, ConnectionOptions, ForeignCluster, cluster::TopicMetadata};
 use runtime::clock::unix_ms;
-use tokio::time::Instant;
 
 use crate::{
     MirrorError,
-    copier::Copier,
     definition::{MirrorDefinition, MirroredTopic},
-    deleted_keys,
-    follower::{Exchange, Follower},
-    partition_copy::CopyClients,
-    schemas,
     store::MirrorStore,
 };
 
 /// How long to wait for a leader at the source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The interval at which the copier reads the follower's decisions.
-const EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A mirror with connections to both clusters.
 #[derive(Debug)]
@@ -33,7 +24,7 @@ pub struct Mirror {
     pub source: Source,
     /// The TLS settings and the login for the source.
     pub source_access: Arc<ForeignCluster>,
-    /// The file with these settings, which also has those for the source's registry.
+    /// The file with these settings, which also has those for other services of the source.
     pub source_config: Option<PathBuf>,
     /// The cluster that receives the records.
     pub target: Source,
@@ -109,41 +100,8 @@ impl Mirror {
         }
     }
 
-    /// Copies until the mirror is stopped, deleted or changed. It is safe, but wasteful, for
-    /// several processes to do this concurrently. See [`runner`](crate::runner).
-    pub async fn copy(&self) {
-        let exchange = RefCell::new(Exchange::default());
-        let clients = CopyClients {
-            mirror: self.name.as_str().into(),
-            source: self.source.cluster.clone(),
-            controllers: self.controllers.clone(),
-        };
-        let mut copier = Copier::new(clients, self.definition.bytes_per_second);
-        tokio::select! {
-            () = Follower::new(self, &exchange).run() => {}
-            () = Box::pin(deleted_keys::watch(self)) => {}
-            () = Box::pin(schemas::follow(self)) => {}
-            () = copy_records(&mut copier, &exchange) => {}
-        }
-    }
-}
-
-/// Copies records according to the decisions of the follower. Never returns.
-async fn copy_records(copier: &mut Copier, exchange: &RefCell<Exchange>) {
-    let mut next_exchange = Instant::now();
-    loop {
-        if Instant::now() >= next_exchange {
-            next_exchange = Instant::now() + EXCHANGE_INTERVAL;
-            let mut exchange = exchange.borrow_mut();
-            if let Some(plan) = exchange.plan.take() {
-                copier.follow(plan);
-            }
-            copier.exclude(&exchange.excluded);
-            exchange.copied = copier.topics();
-            exchange.reports.extend(copier.take_reports());
-        }
-        if let Some(start) = copier.advance().await {
-            copier.fetch(start).await;
-        }
+    /// Logs that a change at the source was not copied. The caller tries again.
+    pub fn warn_not_followed(&self, error: &MirrorError) {
+        tracing::warn!(event = "mirror.not_followed", mirror = %self.name, "{error}");
     }
 }

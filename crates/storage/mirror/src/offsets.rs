@@ -8,20 +8,21 @@ use std::{
 use common::Offset;
 use kafka_client::{Cluster, ClusterError, IsolationLevel, OffsetSpec, TopicPartition, cluster::Metadata};
 
-use crate::groups::LogEnds;
+/// An offset for each partition, or `None` if it is unknown.
+pub type LogEnds = BTreeMap<TopicPartition, Option<Offset>>;
 
 /// How long to wait for a cluster to report offsets.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The offsets of mirrored topics. Partitions without a leader have none.
 #[derive(Debug, Default)]
-pub(crate) struct MirrorOffsets {
+pub struct MirrorOffsets {
     /// The log start offsets at the source.
-    pub(crate) starts: LogEnds,
+    pub starts: LogEnds,
     /// The high watermarks at the source.
-    pub(crate) source_ends: LogEnds,
+    pub source_ends: LogEnds,
     /// The high watermarks in this cluster, keyed by local topic name.
-    pub(crate) target_ends: LogEnds,
+    pub target_ends: LogEnds,
     /// The source partitions that now begin after the last record of their copy.
     pub(crate) overtaken: BTreeSet<TopicPartition>,
 }

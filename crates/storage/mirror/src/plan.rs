@@ -5,7 +5,7 @@ use std::{
     path::PathBuf,
 };
 
-use backup::{cut::is_internal_topic, replicas::ReplicaPolicy};
+use backup::{is_internal_topic, replicas::ReplicaPolicy};
 use common::{Revision, TopicName};
 use http_api::TopicInfo;
 use kafka_client::TopicPartition;
@@ -19,6 +19,7 @@ use settings::{
 use crate::{
     Mirror, MirrorError, checks,
     definition::{MirroredTopic, Phase},
+    feature::Features,
     offsets::MirrorOffsets,
     origin,
     store::Stored,
@@ -62,7 +63,7 @@ impl MirrorPlan {
     ///
     /// # Errors
     /// Returns an error if one of the clusters does not respond.
-    pub async fn new(mirror: &Mirror) -> Result<Self, MirrorError> {
+    pub async fn new(features: Features<'_>, mirror: &Mirror) -> Result<Self, MirrorError> {
         let Mirror { definition, source, target, controllers, store, .. } = mirror;
         let known = source.cluster.refresh_all().await?;
         let here = target.cluster.refresh_all().await?;
@@ -95,8 +96,16 @@ impl MirrorPlan {
         let own = store.topics(&mirror.name).await?;
         let replicas = ReplicaPolicy::read(&target.cluster, brokers).await?;
         plan.conflicts.extend(replicas.conflict(definition.replication_factor));
-        plan.warnings.extend(Box::pin(checks::missing_features(mirror, &known)).await);
-        let queues = controllers.delay_queues().await?;
+        plan.warnings.extend(Box::pin(checks::missing_group_types(features, mirror)).await);
+        let mut new_topics: BTreeSet<String> = included.values().map(|state| state.name.clone()).collect();
+        for topic in &existing {
+            new_topics.remove(topic.topic_name.as_str());
+        }
+        for feature in features {
+            let findings = feature.plan(mirror, &known, &new_topics).await?;
+            plan.conflicts.extend(findings.conflicts);
+            plan.warnings.extend(findings.warnings);
+        }
         for (topic, state) in included {
             let Some(found) = known.topics.get(topic.as_str()) else { continue };
             let desired =
@@ -109,8 +118,6 @@ impl MirrorPlan {
                 let epochs = epochs.map(|reason| format!("topic `{}`, {reason}", state.name));
                 plan.conflicts.extend(records.or(epochs));
             }
-            let queue = queues.get(&state.name).filter(|_| existing.is_none());
-            plan.conflicts.extend(queue.map(|target| queue_conflict(&state.name, target)));
             if mirrored.contains(&state.name) {
                 plan.conflicts.push(format!("another mirror copies to topic `{}`", state.name));
             }
@@ -216,19 +223,12 @@ pub async fn set_source_config(mirror: &Mirror, file: PathBuf) -> Result<(), Mir
     mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
 }
 
-/// Stores the URLs of the source's schema registry.
+/// Stores the settings of the features in the definition of an existing mirror.
 ///
 /// # Errors
 /// Returns the same errors as [`set_source_config`].
-pub async fn set_schemas(mirror: &Mirror) -> Result<(), MirrorError> {
+pub async fn set_features(mirror: &Mirror) -> Result<(), MirrorError> {
     let mut found = mirror.store.definition(&mirror.name).await?;
-    found.value.schemas.clone_from(&mirror.definition.schemas);
+    found.value.features.clone_from(&mirror.definition.features);
     mirror.store.put_definition(&mirror.name, &found.value, found.revision).await
-}
-
-fn queue_conflict(name: &str, target: &TopicName) -> String {
-    format!(
-        "queue `{name}` of this cluster would deliver the copied records to `{target}`; use --prefix, or run \
-         `dmq job delete-queue {name}`"
-    )
 }

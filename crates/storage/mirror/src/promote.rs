@@ -2,7 +2,7 @@
 //!
 //! 1. Check that the source is idle and that all records are copied.
 //! 2. Wait until no process copies the topics, and check again.
-//! 3. Make a final copy of the consumer group and share group offsets, and of the redrives.
+//! 3. Make a final copy of the offsets of groups, and of the state of features.
 //! 4. Store each partition's end offset, for a later switch back to the source.
 //! 5. End the import: abort open transactions and forget the producers of the source.
 //! 6. Make the topics writable, and wait until their leaders know this.
@@ -34,16 +34,17 @@ use settings::{
 };
 use tokio::time::{Instant, sleep};
 
-pub use crate::checks::Check;
 use crate::{
     Mirror, MirrorError,
-    checks::{self, Selection},
-    dead_letters,
+    check::Check,
+    checks,
     definition::{MirroredTopic, Phase, matches_pattern},
+    feature::Features,
     groups::{GroupCopier, positions, store_source_offsets},
     offsets::{MirrorOffsets, read},
     origin::has_own_records,
     partition_copy::raise_epochs,
+    selection::Selection,
     store::Side,
 };
 
@@ -77,6 +78,7 @@ pub struct PromotedTopics {
 /// A promotion that has not begun.
 #[derive(Debug)]
 pub struct Promotion<'a> {
+    features: Features<'a>,
     mirror: &'a Mirror,
     /// The topic states, keyed by source topic name.
     topics: BTreeMap<String, MirroredTopic>,
@@ -90,7 +92,11 @@ impl<'a> Promotion<'a> {
     ///
     /// # Errors
     /// Returns an error if no topic matches, or if the controllers do not respond.
-    pub async fn new(mirror: &'a Mirror, patterns: &[String]) -> Result<Self, MirrorError> {
+    pub async fn new(
+        features: Features<'a>,
+        mirror: &'a Mirror,
+        patterns: &[String],
+    ) -> Result<Self, MirrorError> {
         let topics = mirror.store.topics(&mirror.name).await?.into_iter();
         let mut topics: BTreeMap<String, MirroredTopic> =
             topics.map(|(topic, state)| (topic, state.value)).collect();
@@ -110,12 +116,20 @@ impl<'a> Promotion<'a> {
             )));
         }
         let names = topics.iter().map(|(topic, state)| (topic.clone(), state.name.clone())).collect();
-        Ok(Self { mirror, topics, names, patterns: patterns.to_vec() })
+        Ok(Self { features, mirror, topics, names, patterns: patterns.to_vec() })
     }
 
     /// Checks all preconditions. Takes at least `quiet`, during which the source must not receive
-    /// records.
-    pub async fn check(&self, quiet: Duration) -> Vec<Check> {
+    /// records. Unless this is a dry run, features then copy the state that the last records need.
+    pub async fn check(&self, quiet: Duration, is_dry_run: bool) -> Vec<Check> {
+        let mut checks = Box::pin(self.check_source(quiet)).await;
+        for feature in self.features {
+            checks.extend(feature.catch_up(self.mirror, is_dry_run).await);
+        }
+        checks
+    }
+
+    async fn check_source(&self, quiet: Duration) -> Vec<Check> {
         let mut checks = Vec::new();
         let source = &self.mirror.source.cluster;
         let known = match source.refresh_all().await {
@@ -156,7 +170,7 @@ impl<'a> Promotion<'a> {
             patterns: &self.patterns,
             offsets: &offsets,
         };
-        checks.extend(Box::pin(selection.check()).await);
+        checks.extend(Box::pin(checks::of_selection(self.features, &selection)).await);
         checks.extend(permissions);
         checks
     }
@@ -273,14 +287,17 @@ impl<'a> Promotion<'a> {
     /// Makes the final copy of committed offsets. Returns the groups that were skipped.
     async fn copy_groups(&self, offsets: &MirrorOffsets) -> Result<BTreeSet<String>, MirrorError> {
         let translate = |group| positions(group, &self.names, &offsets.target_ends);
-        let copied = GroupCopier::new(self.mirror, Side::Target).copy(&translate).await?;
-        match copied.unsupported.first() {
-            Some(group) => Err(MirrorError::Request(format!(
-                "this cluster does not support share group `{group}`; run `dmq cluster upgrade finalize`"
+        let copied = GroupCopier::new(self.features, self.mirror, Side::Target).copy(&translate).await?;
+        match copied.unsupported.first_key_value() {
+            Some((group, kind)) => Err(MirrorError::Request(format!(
+                "this cluster does not support {kind} group `{group}`; run `dmq cluster upgrade finalize`"
             ))),
             None => {
-                Box::pin(dead_letters::copy_progress(self.mirror, &self.names, &offsets.target_ends)).await?;
-                Box::pin(store_source_offsets(self.mirror, &self.names, &offsets.target_ends)).await?;
+                for feature in self.features {
+                    feature.promote(self.mirror, &self.names, &offsets.target_ends).await?;
+                }
+                Box::pin(store_source_offsets(self.features, self.mirror, &self.names, &offsets.target_ends))
+                    .await?;
                 Ok(copied.skipped)
             }
         }

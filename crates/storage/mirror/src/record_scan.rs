@@ -14,7 +14,7 @@ use crate::MirrorError;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the first offset or the last stable offset of a partition.
-pub(crate) async fn offset(
+pub async fn offset(
     cluster: &Cluster,
     partition: &TopicPartition,
     spec: OffsetSpec,
@@ -24,7 +24,7 @@ pub(crate) async fn offset(
 }
 
 /// Visits the records from `start` on, or from the first one after it. Returns the next offset.
-pub(crate) async fn scan(
+pub async fn scan(
     cluster: &Cluster,
     partition: &TopicPartition,
     start: Offset,
@@ -59,6 +59,7 @@ pub(crate) async fn scan_range(
     Ok(next)
 }
 
-pub(crate) fn unreadable(partition: &TopicPartition, reason: &str) -> MirrorError {
+/// Returns the error for a partition that cannot be read.
+pub fn unreadable(partition: &TopicPartition, reason: &str) -> MirrorError {
     MirrorError::Request(format!("cannot read {}-{}: {reason}", partition.topic, partition.partition))
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use kafka_client::Cluster;
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::{
     Mirror, MirrorError,
     definition::{MirrorDefinition, MissingRecords, PartitionFailure, Phase},
     offsets::MirrorOffsets,
-    schemas::SchemaCopy,
     store::MirrorStore,
 };
 
@@ -27,9 +27,9 @@ pub struct MirrorStatus {
     /// The error that prevented reading the source's offsets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_error: Option<String>,
-    /// The progress of the schemas, if the mirror copies a registry.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub schemas: Option<SchemaCopy>,
+    /// The progress of the features that copy their state, by the name of the feature.
+    #[serde(flatten)]
+    pub features: BTreeMap<String, Value>,
     /// The topics, sorted by their names at the source.
     pub topics: Vec<TopicStatus>,
 }
@@ -102,13 +102,19 @@ impl MirrorStatus {
                 keeps_records: state.keeps_records,
             }
         });
+        let mut features = BTreeMap::new();
+        for feature in definition.features.keys() {
+            if let Some(progress) = store.progress::<Value>(feature, name).await? {
+                features.insert(feature.clone(), progress);
+            }
+        }
         Ok(Self {
             mirror: name.to_owned(),
             source: definition.source.clone(),
             stopped: definition.stopped,
             runner: store.runner(name).await?,
             source_error,
-            schemas: if definition.schemas.is_some() { store.schemas(name).await? } else { None },
+            features,
             topics: topics.collect(),
         })
     }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `_mirrors/definitions/NAME` | [`MirrorDefinition`] |
 //! | `_mirrors/topics/NAME/TOPIC` | [`MirroredTopic`], by the name at the source |
-//! | `_mirrors/schemas/NAME` | [`SchemaCopy`] |
+//! | `_mirrors/FEATURE/NAME` | the progress of a feature that copies its state |
 //! | `_mirrors/runners/NAME` | the copying process; the key expires with its session |
 //! | `_mirrors/runners/NAME/back` | the same for the process that copies back |
 //! | `_mirrors/groups/NAME/CLUSTER/GROUP/TOPIC/RANGE` | committed offsets that the mirror wrote |
@@ -18,7 +18,8 @@ use common::{Offset, PartitionId, Revision, SessionId};
 use http_api::{
     ErrorCode,
     kv::{
-        BatchOperation, BatchRequest, ChangesQuery, KeyInfo, KeyOperation, KeyQuery, KeysQuery, PutKeyRequest,
+        BatchOperation, BatchRequest, ChangesQuery, KeyInfo, KeyOperation, KeyQuery, KeysQuery, MIRROR_KEYS,
+        PutKeyRequest,
     },
     query::Consistency,
 };
@@ -33,12 +34,10 @@ use serde_json::value::to_raw_value;
 use crate::{
     MirrorError,
     definition::{MirrorDefinition, MirroredTopic},
-    schemas::SchemaCopy,
 };
 
 pub(crate) const DEFINITIONS: &str = "_mirrors/definitions/";
 pub(crate) const TOPICS: &str = "_mirrors/topics/";
-const SCHEMAS: &str = "_mirrors/schemas/";
 const RUNNERS: &str = "_mirrors/runners/";
 const GROUPS: &str = "_mirrors/groups/";
 
@@ -201,43 +200,54 @@ impl MirrorStore {
         }
     }
 
-    /// Returns the progress of a mirror's schemas, if it copies a registry.
+    /// Returns the progress of a feature, if it has stored any.
     ///
     /// # Errors
     /// Returns the same errors as [`definitions`](Self::definitions).
-    pub async fn schemas(&self, mirror: &str) -> Result<Option<SchemaCopy>, MirrorError> {
-        Ok(self.get(&format!("{SCHEMAS}{mirror}")).await?.map(|state| state.value))
+    pub async fn progress<T: DeserializeOwned>(
+        &self,
+        feature: &str,
+        mirror: &str,
+    ) -> Result<Option<T>, MirrorError> {
+        Ok(self.get(&progress_key(feature, mirror)).await?.map(|state| state.value))
     }
 
-    pub(crate) async fn put_schemas(&self, mirror: &str, state: &SchemaCopy) -> Result<(), MirrorError> {
-        let key = format!("{SCHEMAS}{mirror}");
+    /// Replaces the progress of a feature.
+    pub async fn put_progress<T: Serialize>(
+        &self,
+        feature: &str,
+        mirror: &str,
+        state: &T,
+    ) -> Result<(), MirrorError> {
+        let key = progress_key(feature, mirror);
         let revision = self.get::<IgnoredAny>(&key).await?.map_or(Revision(0), |found| found.revision);
         self.put(&key, state, revision, None)
             .await?
             .map(drop)
-            .ok_or_else(|| changed("the state of the schemas"))
+            .ok_or_else(|| changed(&format!("the state of the {feature}")))
     }
 
-    /// Deletes the progress of a mirror's schemas.
+    /// Deletes the progress of a feature.
     ///
     /// # Errors
     /// Returns an error if the controller does not respond.
-    pub async fn delete_schemas(&self, mirror: &str) -> Result<(), MirrorError> {
-        let key = format!("{SCHEMAS}{mirror}");
+    pub async fn delete_progress(&self, feature: &str, mirror: &str) -> Result<(), MirrorError> {
+        let key = progress_key(feature, mirror);
         if self.get::<IgnoredAny>(&key).await?.is_some() {
             self.metadata.call(&api::kv::delete(&key, None)).await?;
         }
         Ok(())
     }
 
-    /// Changes the progress of a mirror's schemas, unless the mirror has been deleted.
-    pub(crate) async fn update_schemas(
+    /// Changes the progress of a feature, unless the mirror has been deleted.
+    pub async fn update_progress<T: Clone + PartialEq + Serialize + DeserializeOwned>(
         &self,
+        feature: &str,
         mirror: &str,
-        change: impl Fn(&mut SchemaCopy),
+        change: impl Fn(&mut T),
     ) -> Result<(), MirrorError> {
-        let key = format!("{SCHEMAS}{mirror}");
-        while let Some(before) = self.get::<SchemaCopy>(&key).await? {
+        let key = progress_key(feature, mirror);
+        while let Some(before) = self.get::<T>(&key).await? {
             let mut state = before.value.clone();
             change(&mut state);
             if state == before.value || self.put(&key, &state, before.revision, None).await?.is_some() {
@@ -287,8 +297,11 @@ impl MirrorStore {
     /// # Errors
     /// Returns an error if the controller does not respond.
     pub async fn delete(&self, mirror: &str) -> Result<(), MirrorError> {
+        let features = self.find(mirror).await?.map(|found| found.value.features).unwrap_or_default();
         self.metadata.call(&api::kv::delete(&format!("{DEFINITIONS}{mirror}"), None)).await?;
-        self.delete_schemas(mirror).await?;
+        for feature in features.keys() {
+            self.delete_progress(feature, mirror).await?;
+        }
         for prefix in [TOPICS, GROUPS] {
             let prefix = format!("{prefix}{mirror}/");
             let found = self.list::<IgnoredAny>(&prefix, Consistency::Linearizable).await?;
@@ -382,6 +395,10 @@ impl MirrorStore {
     }
 }
 
+fn progress_key(feature: &str, mirror: &str) -> String {
+    format!("{MIRROR_KEYS}{feature}/{mirror}")
+}
+
 fn written_prefix(mirror: &str, side: Side) -> String {
     let cluster = match side {
         Side::Source => "source",
@@ -402,13 +419,11 @@ fn changed(what: &str) -> MirrorError {
 
 #[cfg(test)]
 mod tests {
-    use http_api::kv::MIRROR_KEYS;
-
     use super::*;
 
     #[test]
     fn only_administrators_can_write_the_keys() {
-        for prefix in [DEFINITIONS, TOPICS, SCHEMAS, RUNNERS, GROUPS] {
+        for prefix in [DEFINITIONS, TOPICS, &progress_key("feature", "name"), RUNNERS, GROUPS] {
             assert!(prefix.starts_with(MIRROR_KEYS), "{prefix}");
         }
     }

@@ -30,14 +30,17 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     Mirror, MirrorError,
-    checks::{Check, ReturnedTopics, in_this_cluster, or_failure},
+    check::{Check, or_failure},
+    checks::in_this_cluster,
     definition::{MirroredTopic, MissingRecords, Phase, matches_pattern},
     deleted_keys,
+    feature::{Features, MirroredState},
     groups::GroupCopier,
     offset_map::OffsetMap,
     offsets::read,
     record_scan::{offset, unreadable},
     returned_records::last_equal_positions,
+    selection::ReturnedTopics,
     source_writer::{OwnedRecord, SourceWriter},
     store::Side,
 };
@@ -59,9 +62,8 @@ pub struct ReturnedRecords {
     /// The groups that use the source, or have used it since the last copy, and therefore keep
     /// their offsets there.
     pub skipped_groups: BTreeSet<String>,
-    /// The share groups whose offsets are not copied back, because the source does not support
-    /// share groups.
-    pub unsupported_groups: BTreeSet<String>,
+    /// The groups that the source does not support, with their types. They are not copied back.
+    pub unsupported_groups: BTreeMap<String, &'static str>,
     /// The groups whose offsets the source has refused, with the reasons.
     pub refused_groups: BTreeMap<String, String>,
     /// Whether the copy has ended early because more topics were promoted. Start another one.
@@ -97,6 +99,8 @@ pub struct SwitchBack<'a> {
     /// The partitions, keyed by local name.
     partitions: BTreeMap<TopicPartition, ReturnedPartition>,
     topics: ReturnedTopics<'a>,
+    /// Each feature, with the local names of the topics that it excludes from the copy.
+    exclusions: Vec<(&'a dyn MirroredState, BTreeSet<String>)>,
     /// The copied topics, keyed by their names at the source.
     promoted: BTreeMap<String, MirroredTopic>,
     /// The operator's patterns; empty means all promoted topics.
@@ -119,15 +123,22 @@ impl<'a> SwitchBack<'a> {
     /// Returns an error if no topic matches, if the source lacks records from before the promotion,
     /// if a check fails, or if one of the clusters does not respond.
     pub async fn new(
+        features: Features<'a>,
         mirror: &'a Mirror,
         patterns: &'a [String],
         accepted: &'a [String],
     ) -> Result<Self, MirrorError> {
         let mut promoted = select_topics(mirror, patterns).await?;
         let names = promoted.values().map(|state| state.name.clone()).collect();
-        let mut topics = ReturnedTopics::new(mirror, names, patterns.is_empty());
-        let mut failures = Box::pin(topics.find_delay_topics()).await;
-        promoted.retain(|_, state| !topics.delay_topics.contains(&state.name));
+        let topics = ReturnedTopics { mirror, names, is_all: patterns.is_empty() };
+        let mut failures = Vec::new();
+        let mut exclusions = Vec::new();
+        for &feature in features {
+            let (excluded, unknown) = feature.excluded_topics(&topics).await;
+            promoted.retain(|_, state| !excluded.contains(&state.name));
+            failures.extend(unknown);
+            exclusions.push((feature, excluded));
+        }
         failures.extend(check_ids(mirror, &promoted).await?);
         require("nothing was copied", failures, accepted)?;
         let mut partitions = BTreeMap::new();
@@ -149,13 +160,14 @@ impl<'a> SwitchBack<'a> {
         let starts: Vec<_> = starts.collect();
         consumer.assign(starts).await?;
         let writer = SourceWriter::new(&mirror.source.cluster);
-        let groups = GroupCopier::new(mirror, Side::Source);
+        let groups = GroupCopier::new(features, mirror, Side::Source);
         let returned = ReturnedRecords::default();
         let stored = BTreeMap::new();
         let mut back = Self {
             mirror,
             partitions,
             topics,
+            exclusions,
             promoted,
             patterns,
             accepted,
@@ -230,7 +242,7 @@ impl<'a> SwitchBack<'a> {
             if is_idle && !follow && self.is_complete().await {
                 let failures = Box::pin(self.check()).await?;
                 require("clients cannot return to the source yet", failures, self.accepted)?;
-                // A transaction may have ended, or a queue may have delivered, before its check.
+                // A transaction may have ended, or a broker may have written, before its check.
                 if self.is_complete().await {
                     return Ok(self.returned);
                 }
@@ -244,7 +256,7 @@ impl<'a> SwitchBack<'a> {
         Ok(states.iter().any(|(topic, state)| {
             is_selected(self.patterns, topic, &state.value)
                 && !self.promoted.contains_key(topic)
-                && !self.topics.delay_topics.contains(&state.value.name)
+                && !self.exclusions.iter().any(|(_, excluded)| excluded.contains(&state.value.name))
         }))
     }
 
@@ -262,7 +274,11 @@ impl<'a> SwitchBack<'a> {
 
     /// Returns the reasons why the source differs, although all readable records are copied.
     async fn check(&self) -> Result<Vec<Check>, MirrorError> {
-        let mut failures = self.topics.check().await?;
+        let known = self.mirror.target.cluster.refresh_all().await?;
+        let mut failures = Vec::new();
+        for (feature, excluded) in &self.exclusions {
+            failures.extend(feature.check_switch_back(&self.topics, &known, excluded).await?);
+        }
         for (group, reason) in &self.returned.refused_groups {
             let advice = "allow Read on the group there, or delete it there if it has another type";
             let detail = format!("the source refuses its offsets: {reason}; {advice}");

@@ -11,8 +11,8 @@ use drill::{
 use http_api::{
     CreateTopicRequest,
     kv::{BatchOperation, BatchRequest, KeyOperation, KeyQuery, KeysQuery},
-    paths,
     query::Consistency,
+    routes,
 };
 use local_cluster::{Leadership, Observer, wait_for};
 use metadata_client::{MetadataClient, api};
@@ -179,7 +179,7 @@ impl KvBench {
                 Measurement::from_load("256 clients, writes", &load)
             }
             KvPart::Adds => {
-                let path = paths::kv_key(&format!("{}counter", self.prefix));
+                let path = routes::GET_KEY.path_with(&[&format!("{}counter", self.prefix)]);
                 let add = move |_: usize, _: u64, bytes: &mut Vec<u8>| {
                     write_request(bytes, "POST", &path, r#"{"add":1}"#);
                 };
@@ -213,7 +213,9 @@ impl KvBench {
     /// Returns a function that builds the path of a client's n-th key.
     fn key_path(&self) -> impl Fn(usize, u64) -> String + Clone + Send + 'static + use<> {
         let prefix = self.prefix.clone();
-        move |client, n| paths::kv_key(&format!("{prefix}{client:03}{:02}", n % KEYS_PER_CLIENT))
+        move |client, n| {
+            routes::GET_KEY.path_with(&[&format!("{prefix}{client:03}{:02}", n % KEYS_PER_CLIENT)])
+        }
     }
 
     async fn send<F>(&self, clients: usize, limit: LoadLimit, request: F) -> Result<LoadResult, DrillError>
@@ -253,7 +255,7 @@ impl KvBench {
             ..CreateTopicRequest::default()
         };
         self.observer.call(self.leader().await?.id, &api::create_topic(&topic)).await?;
-        let path = paths::topic(&name);
+        let path = routes::GET_TOPIC.path_with(&[&name]);
         let change = move |_: usize, n: u64, bytes: &mut Vec<u8>| {
             // Use a new value each time, because an unchanged setting would not be committed.
             let body = format!(r#"{{"configs":{{"retention.ms":"{}"}}}}"#, 1_000_000 + n);

@@ -17,8 +17,9 @@ use std::{
 
 use access::{ResourceType, grant::InvalidGrant};
 use drill::DrillError;
-use http_api::{ErrorCode, Retry, schemas::RegistryCode};
+use http_api::{ErrorCode, Retry};
 use metadata_client::{CallError, RegistryCallError};
+use registry::RegistryCode;
 use replica_mover::MoveError;
 
 use crate::output::say;

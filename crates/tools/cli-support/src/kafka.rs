@@ -10,10 +10,11 @@ use kafka_client::{
     Address, Cluster, ClusterError, ClusterOptions, ConnectionOptions, ConsumeError, ErrorCode, GroupError,
     ProduceError, RequestError, TransactionError, TransactionFailure,
 };
-use metadata_client::api;
+use metadata_client::{HttpClient, MetadataClient, api};
 
 use crate::{
     connection::{ConfiguredCluster, ConnectionArgs, bootstrap_variable, parse_brokers},
+    connector::Connector,
     denials::{denied_resource, missing_permission, refused_login},
     exit::{Exit, Failure, tls_advice},
     security::encrypt_connections,
@@ -91,8 +92,30 @@ impl BootstrapArgs {
     }
 }
 
+impl Connector for ConnectionArgs {
+    fn client_within(&self, retry_time: Duration) -> Result<MetadataClient, Failure> {
+        Self { timeout: retry_time, ..self.clone() }.client()
+    }
+
+    fn has_named_nodes(&self) -> bool {
+        !self.metadata.is_empty()
+    }
+
+    fn http(&self) -> HttpClient {
+        Self::http(self)
+    }
+
+    fn kafka_options(&self) -> ClusterOptions {
+        BootstrapArgs::cluster_options(self)
+    }
+
+    fn retry_time(&self) -> Duration {
+        self.timeout
+    }
+}
+
 /// Asks the metadata nodes for the Kafka addresses of the brokers.
-pub async fn registered_brokers(connection: &ConnectionArgs) -> Result<Vec<Address>, Failure> {
+pub async fn registered_brokers(connection: &dyn Connector) -> Result<Vec<Address>, Failure> {
     let brokers = connection.client()?.call(&api::brokers()).await?;
     let addresses = brokers.iter().flat_map(BrokerInfo::kafka_addresses);
     let addresses: Vec<_> = addresses.map(|address| Address::new(address.host(), address.port())).collect();

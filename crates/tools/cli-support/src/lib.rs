@@ -1,6 +1,7 @@
 //! The arguments, the output and the exit codes that `dmq` and `dmq-lab` share.
 
 pub mod connection;
+pub mod connector;
 pub mod contexts;
 pub mod denials;
 pub mod drills;

@@ -27,6 +27,18 @@ macro_rules! say {
     }};
 }
 
+/// Writes the message of an operation to standard error.
+pub fn notify(message: &str) {
+    say!("{message}");
+}
+
+/// Replaces the current line of standard error if that is a terminal. An empty text erases it.
+pub fn show_status(text: &str) {
+    if io::stderr().is_terminal() {
+        let _ = write!(io::stderr(), "\r\x1b[K{text}");
+    }
+}
+
 /// The format of results.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {

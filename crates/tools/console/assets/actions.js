@@ -9,7 +9,9 @@ import { count, exact, shell } from './format.js';
 /** @typedef {Record<string, string>} Values */
 
 const TOPICS = '/api/v1/metadata/topics';
-const open = (/** @type {string} */ place) => { app.go(place); };
+const open = (/** @type {string} */ place) => {
+  app.go(place);
+};
 /** The replication factor of new topics. */
 const replicas = () => String(Math.min(3, app.overview?.brokers.length || 3));
 
@@ -24,17 +26,28 @@ export function recordValue(text) {
   return { json: text };
 }
 
-/** Reads lines such as `source=shop` or `source: shop`. A line without a separator has no `value`. @param {string} text */
-const headersOf = (text = '') => text.split('\n').filter(line => line.trim()).map(line => {
-  const [, key = line, value] = /^(.+?)(?:=|: )(.*)$/s.exec(line) ?? [];
-  return { key: key.trim(), value };
-});
+/**
+ * Reads lines such as `source=shop` or `source: shop`. A line without a separator has no `value`.
+ * @param {string} text
+ */
+const headersOf = (text = '') =>
+  text
+    .split('\n')
+    .filter(line => line.trim())
+    .map(line => {
+      const [, key = line, value] = /^(.+?)(?:=|: )(.*)$/s.exec(line) ?? [];
+      return { key: key.trim(), value };
+    });
 
 /** The request of one record. The value keeps its exact text, such as `12.50`. @param {Values} values */
 export function recordBody({ key, value, headers: lines }) {
-  const sent = recordValue(value), headers = headersOf(lines);
+  const sent = recordValue(value);
+  const headers = headersOf(lines);
   const text = typeof sent === 'string' ? JSON.stringify(sent) : sent.json;
-  return `{"records": [{${key ? `"key": ${JSON.stringify(key)}, ` : ''}"value": ${text}${headers.length ? `, "headers": ${JSON.stringify(headers)}` : ''}}]}`;
+  return (
+    `{"records": [{${key ? `"key": ${JSON.stringify(key)}, ` : ''}"value": ` +
+    `${text}${headers.length ? `, "headers": ${JSON.stringify(headers)}` : ''}}]}`
+  );
 }
 
 /** Writes a record. Creates the topic if it does not exist. @param {Values} values */
@@ -43,14 +56,19 @@ export async function produceRecord(values) {
   if (incomplete) throw new Error(`The header “${incomplete.key}” has no value. Write it as ${incomplete.key}=text.`);
   const send = async () => {
     const response = await fetch(path`/api/v1/topics/${values.topic}/records`, {
-      method: 'POST', body: recordBody(values), headers: { 'content-type': 'application/json', 'x-dmq-console': '1', 'idempotency-key': key },
+      method: 'POST',
+      body: recordBody(values),
+      headers: { 'content-type': 'application/json', 'x-dmq-console': '1', 'idempotency-key': key },
     });
     return { ok: response.ok, json: await response.json() };
   };
   const key = randomKey();
   let { ok, json } = await send();
   if (!ok && json.code === 'UNKNOWN_TOPIC') {
-    await call(TOPICS, { method: 'POST', body: topicBody({ name: values.topic, partitions: '3', replicas: replicas() }) });
+    await call(TOPICS, {
+      method: 'POST',
+      body: topicBody({ name: values.topic, partitions: '3', replicas: replicas() }),
+    });
     ({ ok, json } = await send());
   }
   if (!ok) throw new ApiError(json.detail, json.code, json.status, json);
@@ -60,15 +78,20 @@ export async function produceRecord(values) {
 
 /** @param {Values} values */
 function produceWithDmq({ topic, key, value, headers }) {
-  const command = `dmq produce ${shell(topic)}${headersOf(headers).map(it => ` -H ${shell(`${it.key}=${it.value ?? ''}`)}`).join('')}`;
+  const command = `dmq produce ${shell(topic)}${headersOf(headers)
+    .map(it => ` -H ${shell(`${it.key}=${it.value ?? ''}`)}`)
+    .join('')}`;
   // Each line is a record, the first colon ends the key, and `echo` of some shells interprets backslashes and options.
-  if (/[\n\\]/.test(key + value) || key.includes(':') || /^-/.test(key || value)) return `printf '%s\\n' ${shell(JSON.stringify({ key: key || undefined, value }))} | ${command} --json`;
+  if (/[\n\\]/.test(key + value) || key.includes(':') || /^-/.test(key || value))
+    return `printf '%s\\n' ${shell(JSON.stringify({ key: key || undefined, value }))} | ${command} --json`;
   return key ? `echo ${shell(`${key}:${value}`)} | ${command} --key-separator :` : `echo ${shell(value)} | ${command}`;
 }
 
 /** @param {Values} values */
 export const produceCommand = values => ({
-  curl: `curl -s ${location.host}${path`/api/v1/topics/${values.topic}/records`} -H 'content-type: application/json' -d ${shell(recordBody(values))}`,
+  curl:
+    `curl -s ${location.host}${path`/api/v1/topics/${values.topic}/records`} -H 'content-type: ` +
+    `application/json' -d ${shell(recordBody(values))}`,
   dmq: produceWithDmq(values),
 });
 
@@ -79,7 +102,15 @@ export const produce = (topic, key = '', value = '', headers = '') => ({
     { name: 'topic', label: 'Topic', value: topic },
     { name: 'key', label: 'Key', value: key, optional: true },
     { name: 'value', label: 'Value', value, type: 'area', hint: 'JSON or text' },
-    { name: 'headers', label: 'Headers', value: headers, type: 'area', rows: 2, optional: true, hint: 'One per line, such as source=shop' },
+    {
+      name: 'headers',
+      label: 'Headers',
+      value: headers,
+      type: 'area',
+      rows: 2,
+      optional: true,
+      hint: 'One per line, such as source=shop',
+    },
   ],
   button: 'Produce',
   command: produceCommand,
@@ -95,7 +126,13 @@ export const createTopic = () => ({
     { name: 'replicas', label: 'Replicas', type: 'number', value: replicas() },
   ],
   button: 'Create',
-  command: values => change('POST', TOPICS, topicBody(values), `dmq topic create ${shell(values.name)} -p ${values.partitions} -r ${values.replicas}`),
+  command: values =>
+    change(
+      'POST',
+      TOPICS,
+      topicBody(values),
+      `dmq topic create ${shell(values.name)} -p ${values.partitions} -r ${values.replicas}`,
+    ),
   async submit(values) {
     await call(TOPICS, { method: 'POST', body: topicBody(values) });
     open(path`/topics/${values.name}`);
@@ -103,8 +140,11 @@ export const createTopic = () => ({
   },
 });
 
-const topicBody = (/** @type {Values} */ values) =>
-  ({ topicName: values.name, numPartitions: Number(values.partitions), replicationFactor: Number(values.replicas) });
+const topicBody = (/** @type {Values} */ values) => ({
+  topicName: values.name,
+  numPartitions: Number(values.partitions),
+  replicationFactor: Number(values.replicas),
+});
 
 /** @param {string} name @param {string} topicId @param {number} partitions @returns {Action} */
 export const addPartitions = (name, topicId, partitions) => {
@@ -116,11 +156,19 @@ export const addPartitions = (name, topicId, partitions) => {
     fields: [{ name: 'partitions', label: 'Partitions', type: 'number', value: String(partitions + 1) }],
     button: 'Add',
     command: values => change('PATCH', url, body(values), `dmq topic alter ${shell(name)} -p ${values.partitions}`),
-    async submit(values) { await call(url, { method: 'PATCH', body: { topicId, ...body(values) } }); return `${name} has ${count(Number(values.partitions), 'partition')}.`; },
+    async submit(values) {
+      await call(url, { method: 'PATCH', body: { topicId, ...body(values) } });
+      return `${name} has ${count(Number(values.partitions), 'partition')}.`;
+    },
   };
 };
 
-/** The id protects a topic that takes the name while the form is open. @param {string} name @param {string} topicId @returns {Action} */
+/**
+ * The id protects a topic that takes the name while the form is open.
+ * @param {string} name
+ * @param {string} topicId
+ * @returns {Action}
+ */
 export const deleteTopic = (name, topicId) => {
   const url = TOPICS + path`/${name}`;
   return {
@@ -130,7 +178,11 @@ export const deleteTopic = (name, topicId) => {
     confirm: name,
     button: 'Delete',
     command: () => change('DELETE', url, undefined, `dmq topic delete ${shell(name)}`),
-    async submit() { await call(url + path`?topicId=${topicId}`, { method: 'DELETE' }); open('/topics'); return `Deleted ${name}. You can restore it on the page Deleted topics.`; },
+    async submit() {
+      await call(url + path`?topicId=${topicId}`, { method: 'DELETE' });
+      open('/topics');
+      return `Deleted ${name}. You can restore it on the page Deleted topics.`;
+    },
   };
 };
 
@@ -141,24 +193,40 @@ export function resetBody({ to, value, topic, partition }, dryRun) {
   const topics = topic ? [{ topic, ...(partition === '' ? {} : { partitions: [Number(partition)] }) }] : undefined;
   if (to === 'earliest' || to === 'latest') return { to, topics, dryRun };
   const number = to === 'timestamp' && !/^\d+$/.test(value) ? Date.parse(value) : Number(value);
-  if (value === '' || !Number.isSafeInteger(number)) throw new Error(to === 'timestamp' ? 'Enter a time, such as 2026-12-01T10:00.' : 'Enter a whole number.');
+  if (value === '' || !Number.isSafeInteger(number))
+    throw new Error(to === 'timestamp' ? 'Enter a time, such as 2026-12-01T10:00.' : 'Enter a whole number.');
   return { to: { [to]: number }, topics, dryRun };
 }
 
 /** @param {string} group @param {Partial<Values>} [preset] @returns {Action} */
 export const resetOffsets = (group, preset = {}) => {
   const url = path`/api/v1/groups/${group}/offsets`;
-  const target = (/** @type {Values} */ { to, value }) => ({ earliest: to, latest: to, timestamp: value, offset: `offset=${value}`, shift: `shift=${value}` })[to] ?? '';
-  const part = (/** @type {Values} */ { topic, partition }) => (topic ? ` --topic ${shell(partition === '' ? topic : `${topic}:${partition}`)}` : '');
-  const dmq = (/** @type {Values} */ values) => `dmq group reset ${shell(group)} --to ${shell(target(values))}${part(values)} --execute`;
+  const target = (/** @type {Values} */ { to, value }) =>
+    ({ earliest: to, latest: to, timestamp: value, offset: `offset=${value}`, shift: `shift=${value}` })[to] ?? '';
+  const part = (/** @type {Values} */ { topic, partition }) =>
+    topic ? ` --topic ${shell(partition === '' ? topic : `${topic}:${partition}`)}` : '';
+  const dmq = (/** @type {Values} */ values) =>
+    `dmq group reset ${shell(group)} --to ${shell(target(values))}${part(values)} --execute`;
   return {
     title: `Reset the offsets of ${group}`,
     text: 'The group must have no members. Stop its consumers first.',
     fields: [
       { name: 'to', label: 'Continue at', options: PLACES, value: preset.to },
-      { name: 'value', label: 'Time, offset or number of records', value: preset.value ?? '', optional: true, hint: 'not for earliest and latest' },
+      {
+        name: 'value',
+        label: 'Time, offset or number of records',
+        value: preset.value ?? '',
+        optional: true,
+        hint: 'not for earliest and latest',
+      },
       { name: 'topic', label: 'Topic', value: preset.topic ?? '', optional: true, hint: 'empty: all topics' },
-      { name: 'partition', label: 'Partition', value: preset.partition ?? '', optional: true, hint: 'empty: all partitions' },
+      {
+        name: 'partition',
+        label: 'Partition',
+        value: preset.partition ?? '',
+        optional: true,
+        hint: 'empty: all partitions',
+      },
     ],
     button: 'Reset',
     command(values) {
@@ -170,8 +238,28 @@ export const resetOffsets = (group, preset = {}) => {
     },
     async preview(values) {
       const { partitions } = await call(url, { method: 'POST', body: resetBody(values, true) });
-      return html`<table><caption>New offsets</caption><thead><tr><th>Partition</th><th class="num">From</th><th class="num">To</th></tr></thead>
-        <tbody>${partitions.slice(0, 12).map((/** @type {any} */ it) => html`<tr><td>${it.topic}:${it.partition}</td><td class="num">${exact(it.from)}</td><td class="num">${exact(it.to)}</td></tr>`)}</tbody></table>
+      return html`<table>
+          <caption>
+            New offsets
+          </caption>
+          <thead>
+            <tr>
+              <th>Partition</th>
+              <th class="num">From</th>
+              <th class="num">To</th>
+            </tr>
+          </thead>
+          <tbody>
+            ${partitions.slice(0, 12).map(
+              (/** @type {any} */ it) =>
+                html`<tr>
+                  <td>${it.topic}:${it.partition}</td>
+                  <td class="num">${exact(it.from)}</td>
+                  <td class="num">${exact(it.to)}</td>
+                </tr>`,
+            )}
+          </tbody>
+        </table>
         ${partitions.length > 12 ? html`<p class="faint">and ${partitions.length - 12} more</p>` : ''}`;
     },
     async submit(values) {
@@ -191,7 +279,11 @@ export const deleteGroup = group => {
     confirm: group,
     button: 'Delete',
     command: () => change('DELETE', url, undefined, `dmq group delete ${shell(group)}`),
-    async submit() { await call(url, { method: 'DELETE' }); open('/groups'); return `Deleted ${group}.`; },
+    async submit() {
+      await call(url, { method: 'DELETE' });
+      open('/groups');
+      return `Deleted ${group}.`;
+    },
   };
 };
 
@@ -204,6 +296,9 @@ export const transferLeadership = nodes => {
     fields: [{ name: 'node', label: 'New controller', options: nodes }],
     button: 'Transfer',
     command: values => change('POST', url, { nodeId: Number(values.node) }, `dmq raft members transfer ${values.node}`),
-    async submit(values) { await call(url, { method: 'POST', body: { nodeId: Number(values.node) } }); return `Node ${values.node} is the controller.`; },
+    async submit(values) {
+      await call(url, { method: 'POST', body: { nodeId: Number(values.node) } });
+      return `Node ${values.node} is the controller.`;
+    },
   };
 };

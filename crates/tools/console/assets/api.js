@@ -13,16 +13,27 @@ export class ApiError extends Error {
 }
 
 /** A random UUID as an idempotency key. `crypto.randomUUID` exists only on localhost and with HTTPS. */
-export const randomKey = () => 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x/g, () => (crypto.getRandomValues(new Uint8Array(1))[0] % 16).toString(16));
+export const randomKey = () =>
+  'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x/g, () =>
+    (crypto.getRandomValues(new Uint8Array(1))[0] % 16).toString(16),
+  );
 
 /**
  * Sends a request and returns the JSON of its response.
  * `json` is the exact text of a body. `parse` reads a successful response.
- * @param {string} path @param {{method?: string, body?: unknown, json?: string, signal?: AbortSignal, parse?: (text: string) => any}} [options] @returns {Promise<any>}
+ * @param {string} path
+ * @param {{method?: string, body?: unknown, json?: string, signal?: AbortSignal, parse?: (text: string) => any}}
+ * [options]
+ * @returns {Promise<any>}
  */
-export async function call(path, { method = 'GET', body, json: sent = JSON.stringify(body), signal, parse = JSON.parse } = {}) {
+export async function call(
+  path,
+  { method = 'GET', body, json: sent = JSON.stringify(body), signal, parse = JSON.parse } = {},
+) {
   // Some browsers use a preloaded response only for a request without additional headers.
-  /** @type {Record<string, string>} */ const headers = /^\/api\/v1\/(session|overview|lists)\b/.test(path) ? {} : { accept: 'application/json' };
+  /** @type {Record<string, string>} */ const headers = /^\/api\/v1\/(session|overview|lists)\b/.test(path)
+    ? {}
+    : { accept: 'application/json' };
   if (method !== 'GET') {
     // Proves that no other site sends the request.
     headers['x-dmq-console'] = '1';
@@ -46,13 +57,23 @@ export async function call(path, { method = 'GET', body, json: sent = JSON.strin
   if (response.ok) return json;
   // The schema registry has `error_code` and `message` instead.
   const code = json?.code ?? (json?.error_code === 40301 ? 'PERMISSION_DENIED' : 'UNKNOWN');
-  throw new ApiError(json?.detail ?? json?.message ?? `The request failed with status ${response.status}.`, code, response.status, json ?? {});
+  throw new ApiError(
+    json?.detail ?? json?.message ?? `The request failed with status ${response.status}.`,
+    code,
+    response.status,
+    json ?? {},
+  );
 }
 
 /** Also encodes the characters that have a meaning in a shell. @param {string | number} value */
-const encode = value => encodeURIComponent(value).replace(/[!'()*]/g, char => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+const encode = value =>
+  encodeURIComponent(value).replace(/[!'()*]/g, char => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
 
-/** A path with encoded names: path`/api/v1/groups/${name}`. @param {TemplateStringsArray} strings @param {...(string | number)} values */
+/**
+ * A path with encoded names: path`/api/v1/groups/${name}`.
+ * @param {TemplateStringsArray} strings
+ * @param {...(string | number)} values
+ */
 export const path = (strings, ...values) =>
   strings.map((string, i) => string + (i < values.length ? encode(values[i]) : '')).join('');
 

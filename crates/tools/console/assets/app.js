@@ -49,29 +49,52 @@ export function route(path, search) {
   if (at > 0 && ['topics', 'groups', 'brokers'].includes(section)) return earlierPage(section, name, at);
   if (at > 0 && !section) return pastPage(search);
   switch (section) {
-    case 'topics': return name ? topicPage(name, search) : topicsPage();
-    case 'groups': return name ? groupPage(name) : groupsPage();
-    case 'brokers': return name ? brokerPage(name) : brokersPage();
-    case 'clients': return connectionsPage(search);
-    case 'jobs': return name ? queuePage(name, search) : jobsPage();
-    case 'keys': return keysPage(search);
-    case 'schemas': return schemasPage(search);
-    case 'moves': return movesPage();
-    case 'mirrors': return mirrorsPage(search);
-    case 'tiers': return tiersPage(search);
-    case 'transactions': return transactionsPage(search);
-    case 'quorum': return quorumPage(search);
-    case 'report': return reportPage(search);
-    case 'timeline': return search.has('version') || search.has('at') ? pastPage(search) : timelinePage(search);
-    case 'settings': return settingsPage(search);
-    case 'deleted-topics': return deletedTopicsPage(search);
-    case 'drills': return drillsPage();
-    case 'logs': return logsPage(search);
-    case 'users': return name ? userPage(name) : usersPage(search);
-    case 'permissions': return permissionsPage(search);
-    case 'quotas': return quotasPage(search);
-    case 'audit': return auditPage(search);
-    default: return overviewPage();
+    case 'topics':
+      return name ? topicPage(name, search) : topicsPage();
+    case 'groups':
+      return name ? groupPage(name) : groupsPage();
+    case 'brokers':
+      return name ? brokerPage(name) : brokersPage();
+    case 'clients':
+      return connectionsPage(search);
+    case 'jobs':
+      return name ? queuePage(name, search) : jobsPage();
+    case 'keys':
+      return keysPage(search);
+    case 'schemas':
+      return schemasPage(search);
+    case 'moves':
+      return movesPage();
+    case 'mirrors':
+      return mirrorsPage(search);
+    case 'tiers':
+      return tiersPage(search);
+    case 'transactions':
+      return transactionsPage(search);
+    case 'quorum':
+      return quorumPage(search);
+    case 'report':
+      return reportPage(search);
+    case 'timeline':
+      return search.has('version') || search.has('at') ? pastPage(search) : timelinePage(search);
+    case 'settings':
+      return settingsPage(search);
+    case 'deleted-topics':
+      return deletedTopicsPage(search);
+    case 'drills':
+      return drillsPage();
+    case 'logs':
+      return logsPage(search);
+    case 'users':
+      return name ? userPage(name) : usersPage(search);
+    case 'permissions':
+      return permissionsPage(search);
+    case 'quotas':
+      return quotasPage(search);
+    case 'audit':
+      return auditPage(search);
+    default:
+      return overviewPage();
   }
 }
 
@@ -92,7 +115,11 @@ function show() {
   if (app.session?.mustLogIn) return render(loginView(), body);
   if (app.notice && !noticeEnd) {
     noticeEnd = Date.now() + NOTICE_MS;
-    setTimeout(() => { app.notice = ''; noticeEnd = 0; app.update(); }, NOTICE_MS);
+    setTimeout(() => {
+      app.notice = '';
+      noticeEnd = 0;
+      app.update();
+    }, NOTICE_MS);
   }
   document.title = `${app.page?.title ?? ''} · ${app.overview?.clusterId || 'DistributedMQ'}`;
   /** @type {unknown} */ let content;
@@ -134,13 +161,24 @@ app.go = path => {
 
 document.addEventListener('click', event => {
   const link = /** @type {Element} */ (event.target).closest('a');
-  if (!link || event.defaultPrevented || event.button || event.ctrlKey || event.metaKey || event.shiftKey || link.origin !== location.origin) return;
+  if (
+    !link ||
+    event.defaultPrevented ||
+    event.button ||
+    event.ctrlKey ||
+    event.metaKey ||
+    event.shiftKey ||
+    link.origin !== location.origin
+  )
+    return;
   if (link.getAttribute('href')?.startsWith('#')) return;
   event.preventDefault();
   app.go(link.pathname + link.search);
 });
 addEventListener('popstate', open);
-document.addEventListener('visibilitychange', () => { if (!document.hidden) refresh(); });
+document.addEventListener('visibilitychange', () => {
+  if (!document.hidden) refresh();
+});
 
 /** Moves the focus to another row. @param {number} step */
 function moveRow(step) {
@@ -154,14 +192,22 @@ const press = selector => /** @type {HTMLElement | null} */ (document.querySelec
 
 /** @type {Record<string, () => void>} */
 const KEYS = {
-  '/': () => /** @type {HTMLElement | null} */ (document.querySelector('[data-filter]') ?? document.querySelector('.find'))?.focus(),
+  '/': () =>
+    /** @type {HTMLElement | null} */ (
+      document.querySelector('[data-filter]') ?? document.querySelector('.find')
+    )?.focus(),
   j: () => moveRow(1),
   k: () => moveRow(-1),
   c: copyCommand,
   '[': () => press('[rel=prev]'),
   ']': () => press('[rel=next]'),
   '.': () => press('a.clock.gone'),
-  '?': () => { app.notice = 'Ctrl K: search · /: filter · j, k: next and previous row · Enter: open · [, ]: earlier and later change · .: back to live · c: copy the command · Esc: close'; app.update(); },
+  '?': () => {
+    app.notice =
+      'Ctrl K: search · /: filter · j, k: next and previous row · Enter: open · [, ]: ' +
+      'earlier and later change · .: back to live · c: copy the command · Esc: close';
+    app.update();
+  },
 };
 
 document.addEventListener('keydown', event => {
@@ -169,7 +215,8 @@ document.addEventListener('keydown', event => {
     event.preventDefault();
     return openPalette();
   }
-  const target = /** @type {Element} */ (event.target), isTyping = target.closest('input, textarea, select, dialog');
+  const target = /** @type {Element} */ (event.target);
+  const isTyping = target.closest('input, textarea, select, dialog');
   // From the filter to the first row.
   if (event.key === 'Enter' && target.matches('[data-filter]')) return moveRow(1);
   const action = KEYS[event.key];
@@ -188,9 +235,12 @@ function receive(overview) {
 }
 
 /** Delays work that would compete with the first drawing. Hidden tabs draw nothing. @param {() => unknown} work */
-const afterDrawing = work => drawn.then(() => (document.hidden ? work() : requestAnimationFrame(() => setTimeout(work))));
+const afterDrawing = work =>
+  drawn.then(() => (document.hidden ? work() : requestAnimationFrame(() => setTimeout(work))));
 let markDrawn = () => {};
-/** @type {Promise<void>} */ const drawn = new Promise(resolve => { markDrawn = resolve; });
+/** @type {Promise<void>} */ const drawn = new Promise(resolve => {
+  markDrawn = resolve;
+});
 
 async function readSession() {
   try {
@@ -204,16 +254,24 @@ async function readSession() {
   // The first event repeats the overview.
   afterDrawing(() => follow(receive));
   // Shows the age of the state if the stream breaks.
-  setInterval(() => { if (app.overview && Date.now() - app.receivedAt > OUTDATED_MS) app.update(); }, 1000);
+  setInterval(() => {
+    if (app.overview && Date.now() - app.receivedAt > OUTDATED_MS) app.update();
+  }, 1000);
 }
 
 async function begin() {
   // `index.html` has requested both already. If the overview fails, the stream sends it later.
-  const session = readSession(), overview = call('/api/v1/overview').then(first => { if (!app.overview) receive(first); }, () => {});
+  const session = readSession();
+  const overview = call('/api/v1/overview').then(
+    first => {
+      if (!app.overview) receive(first);
+    },
+    () => {},
+  );
   // So the page is drawn once, and requests its data once.
   const limit = new Promise(resolve => setTimeout(resolve, FIRST_WAIT_MS));
   await Promise.race([Promise.all([session, overview]), limit]);
-  const page = app.page = currentPage();
+  const page = (app.page = currentPage());
   if (page.loads === 'later') afterDrawing(refresh);
   // The console has asked the browser to request the rows of a list, too.
   else if (page.loads === 'first') await Promise.race([refresh(), limit]);

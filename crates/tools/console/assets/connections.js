@@ -8,12 +8,22 @@ import { client } from './records.js';
 
 const ROWS = 200;
 
-/** @typedef {{client: {clientId: string, host: string, user: string, software?: string}, brokers: number[], connections: number, since: number, lastRequestAt: number}} Entry */
+/**
+ * @typedef {{client: {clientId: string, host: string, user: string, software?: string}, brokers: number[],
+ * connections: number, since: number, lastRequestAt: number}} Entry
+ */
 
-/** The number of clients for each software, the most frequent first. @param {Entry[]} entries @returns {[string, number][]} */
+/**
+ * The number of clients for each software, the most frequent first.
+ * @param {Entry[]} entries
+ * @returns {[string, number][]}
+ */
 export function softwareOf(entries) {
   const counts = new Map();
-  for (const { client: { software = 'unknown software' } } of entries) counts.set(software, (counts.get(software) ?? 0) + 1);
+  for (const {
+    client: { software = 'unknown software' },
+  } of entries)
+    counts.set(software, (counts.get(software) ?? 0) + 1);
   return [...counts].sort(([a, m], [b, n]) => n - m || a.localeCompare(b));
 }
 
@@ -21,20 +31,79 @@ export function softwareOf(entries) {
 export function connectionsPage(search = new URLSearchParams()) {
   let filter = search.get('filter') ?? '';
   const list = resource(() => call('/api/v1/connections'));
-  const matches = (/** @type {Entry} */ entry) => JSON.stringify(entry.client).toLowerCase().includes(filter.toLowerCase());
+  const matches = (/** @type {Entry} */ entry) =>
+    JSON.stringify(entry.client).toLowerCase().includes(filter.toLowerCase());
   return {
-    title: 'Clients', section: '/clients', interval: 5000, refresh: () => list.refresh(),
+    title: 'Clients',
+    section: '/clients',
+    interval: 5000,
+    refresh: () => list.refresh(),
     command: () => read('/api/v1/connections', 'dmq cluster clients'),
     view() {
       const { data, error } = list;
-      /** @type {Entry[]} */ const entries = data?.clients ?? [], shown = entries.filter(matches), now = app.overview?.time ?? Date.now();
-      return html`<section class="answer"><h1>${data ? `${count(entries.length, 'client')} connected.` : 'Clients'}</h1>
-          <p>${data ? softwareOf(entries).slice(0, 8).map(([name, number]) => `${exact(number)} × ${name}`).join(', ') || 'Kafka clients appear here as soon as they connect.' : error?.message ?? 'Loading…'}</p>
-          ${data?.missingBrokers.length ? html`<p class="t-warn" role="status">Brokers without a response: ${data.missingBrokers.join(', ')}</p>` : nothing}</section>
-        <label class="filter"><span class="hidden">Filter</span><input data-filter type="search" placeholder="Client, host, user or software" .value=${filter} spellcheck="false" @input=${(/** @type {any} */ event) => { filter = event.target.value; app.update(); }}></label>
-        ${shown.length ? html`<table><thead><tr><th>Client</th><th class="num wide">Connections</th><th class="wide">Brokers</th><th class="num">Last request</th></tr></thead>
-          <tbody>${repeat(shown.slice(0, ROWS), it => JSON.stringify(it.client), it => html`<tr><td class="cut">${client(it.client)}</td><td class="num dim wide">${exact(it.connections)}</td><td class="dim wide">${it.brokers.join(', ')}</td>
-            <td class="num dim" title=${utc(it.lastRequestAt)}>${duration(Math.max(0, now - it.lastRequestAt))} ago</td></tr>`)}</tbody></table>` : nothing}
+      /** @type {Entry[]} */ const entries = data?.clients ?? [];
+      const shown = entries.filter(matches);
+      const now = app.overview?.time ?? Date.now();
+      return html`<section class="answer">
+          <h1>${data ? `${count(entries.length, 'client')} connected.` : 'Clients'}</h1>
+          <p>
+            ${
+              data
+                ? softwareOf(entries)
+                    .slice(0, 8)
+                    .map(([name, number]) => `${exact(number)} × ${name}`)
+                    .join(', ') || 'Kafka clients appear here as soon as they connect.'
+                : (error?.message ?? 'Loading…')
+            }
+          </p>
+          ${
+            data?.missingBrokers.length
+              ? html`<p class="t-warn" role="status">Brokers without a response: ${data.missingBrokers.join(', ')}</p>`
+              : nothing
+          }
+        </section>
+        <label class="filter"
+          ><span class="hidden">Filter</span
+          ><input
+            data-filter
+            type="search"
+            placeholder="Client, host, user or software"
+            .value=${filter}
+            spellcheck="false"
+            @input=${(/** @type {any} */ event) => {
+              filter = event.target.value;
+              app.update();
+            }}
+        /></label>
+        ${
+          shown.length
+            ? html`<table>
+                <thead>
+                  <tr>
+                    <th>Client</th>
+                    <th class="num wide">Connections</th>
+                    <th class="wide">Brokers</th>
+                    <th class="num">Last request</th>
+                  </tr>
+                </thead>
+                <tbody>
+                  ${repeat(
+                    shown.slice(0, ROWS),
+                    it => JSON.stringify(it.client),
+                    it =>
+                      html`<tr>
+                        <td class="cut">${client(it.client)}</td>
+                        <td class="num dim wide">${exact(it.connections)}</td>
+                        <td class="dim wide">${it.brokers.join(', ')}</td>
+                        <td class="num dim" title=${utc(it.lastRequestAt)}>
+                          ${duration(Math.max(0, now - it.lastRequestAt))} ago
+                        </td>
+                      </tr>`,
+                  )}
+                </tbody>
+              </table>`
+            : nothing
+        }
         ${shown.length > ROWS ? html`<p class="faint">and ${exact(shown.length - ROWS)} more</p>` : nothing}`;
     },
   };

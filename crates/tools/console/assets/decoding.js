@@ -4,16 +4,29 @@ import { html, nothing } from './view.js';
 import { query } from './api.js';
 import { decode } from './format.js';
 
-/** @typedef {{id?: number, subject?: string, version?: number, schemaType?: string, message?: string, error?: string}} RecordSchema */
+/**
+ * @typedef {{id?: number, subject?: string, version?: number, schemaType?: string, message?: string, error?: string}}
+ * RecordSchema
+ */
 /** Decoded JSON has no `size`. @typedef {{base64: string} | {text: string, size?: number} | null} Data */
-/** Only `isPlain` text can be produced again. @typedef {{text: string, size?: number, isBinary: boolean, isPlain: boolean}} Shown */
+/**
+ * Only `isPlain` text can be produced again.
+ * @typedef {{text: string, size?: number, isBinary: boolean, isPlain: boolean}} Shown
+ */
 
 /** @param {string} subject @param {number} [version] */
 export const subjectPath = (subject, version) => `/schemas${query({ subject, version })}`;
 
-/** Turns each key and value into a string with its JSON, because `JSON.parse` rounds large numbers and drops the 0 of `12.50`. @param {string} text */
+/**
+ * Turns each key and value into a string with its JSON, because `JSON.parse` rounds large numbers and drops the 0 of
+ * `12.50`.
+ * @param {string} text
+ */
 function quoteData(text) {
-  let out = '', copied = 0, depth = -1, previous = '';
+  let out = '';
+  let copied = 0;
+  let depth = -1;
+  let previous = '';
   for (const { 0: token, index } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]/g)) {
     if (depth < 0 && token === ':' && (previous === '"key"' || previous === '"value"')) {
       out += text.slice(copied, index + 1);
@@ -40,28 +53,44 @@ export function parseRecords(text) {
   for (const record of json.records ?? [json]) {
     record.key = dataOf(record.key, record.keyFormat);
     record.value = dataOf(record.value, record.valueFormat);
-    record.headers = record.headers?.map((/** @type {any} */ it) => ({ key: JSON.parse(it.key), value: dataOf(it.value) }));
+    record.headers = record.headers?.map((/** @type {any} */ it) => ({
+      key: JSON.parse(it.key),
+      value: dataOf(it.value),
+    }));
   }
   return json;
 }
 
 /** @param {Data} data @param {number} [charsMax] Converts only the beginning, for lists. @returns {Shown | null} */
 export function shown(data, charsMax) {
-  const found = data && ('text' in data ? { text: data.text.slice(0, charsMax), size: data.size, isBinary: false } : decode(data, charsMax));
+  const found =
+    data &&
+    ('text' in data
+      ? { text: data.text.slice(0, charsMax), size: data.size, isBinary: false }
+      : decode(data, charsMax));
   if (!found) return null;
   // The id of a schema is often valid UTF-8, but invisible.
   const isFramed = /^[\0\x01]/.test(found.text);
-  const text = isFramed ? found.text.replace(/\p{Cc}/gu, char => encodeURIComponent(char).replaceAll('%', '\\x')) : found.text;
+  const text = isFramed
+    ? found.text.replace(/\p{Cc}/gu, char => encodeURIComponent(char).replaceAll('%', '\\x'))
+    : found.text;
   return { ...found, text, isPlain: !isFramed && !found.isBinary && found.size !== undefined };
 }
 
 /** @param {RecordSchema} schema */
-export const schemaName = ({ id, subject, version }) => (subject ? `${subject}, version ${version}` : `schema ${id ?? 'unknown'}`);
+export const schemaName = ({ id, subject, version }) =>
+  subject ? `${subject}, version ${version}` : `schema ${id ?? 'unknown'}`;
 
 /** The line above a key or value. @param {RecordSchema} [schema] */
 export function schemaNote(schema) {
   if (!schema) return nothing;
-  const { id, subject, version, schemaType, message, error } = schema, details = [id && `id ${id}`, schemaType, message].filter(Boolean).join(', ');
-  return html`<p class="note long">${subject ? html`<a class="link" href=${subjectPath(subject, version)}>${schemaName(schema)}</a> ` : nothing}<span class="dim">${details}</span></p>
+  const { id, subject, version, schemaType, message, error } = schema;
+  const details = [id && `id ${id}`, schemaType, message].filter(Boolean).join(', ');
+  return html`<p class="note long">
+      ${subject ? html`<a class="link" href=${subjectPath(subject, version)}>${schemaName(schema)}</a> ` : nothing}<span
+        class="dim"
+        >${details}</span
+      >
+    </p>
     ${error ? html`<p class="note long t-bad">Not decoded: ${error}</p>` : nothing}`;
 }

@@ -12,7 +12,8 @@ import { failure, isRefused } from './refusal.js';
 /** The action whose form is open. @type {Action | null} */ let shown = null;
 /** @type {Record<string, string>} */ let values = {};
 /** @type {unknown} */ let error = nothing;
-let typed = '', isRunning = false;
+let typed = '';
+let isRunning = false;
 /** The effect of the current values. @type {unknown} */ let effect = nothing;
 let previews = 0;
 
@@ -50,13 +51,17 @@ export function showAction() {
 }
 
 async function preview() {
-  const action = shown, request = ++previews;
+  const action = shown;
+  const request = ++previews;
   if (!action?.preview) return;
   /** @type {unknown} */ let result;
   try {
     result = await action.preview(values);
   } catch (cause) {
-    result = cause instanceof ApiError && isRefused(cause) ? failure(cause) : html`<p class="t-warn">${cause instanceof Error ? cause.message : String(cause)}</p>`;
+    result =
+      cause instanceof ApiError && isRefused(cause)
+        ? failure(cause)
+        : html`<p class="t-warn">${cause instanceof Error ? cause.message : String(cause)}</p>`;
   }
   // The values may have changed in the meantime.
   if (action !== shown || request !== previews) return;
@@ -81,8 +86,12 @@ async function submit(event) {
     await (app.page?.reload ?? app.page?.refresh)?.();
   } catch (cause) {
     const isUnknown = cause instanceof ApiError && (cause.status === 0 || cause.code === 'COMMIT_UNKNOWN');
-    error = cause instanceof ApiError && isRefused(cause) ? failure(cause)
-      : html`<p class="t-bad" role="alert">${cause instanceof Error ? cause.message : String(cause)}${isUnknown ? ' Check the result before you try again.' : ''}</p>`;
+    error =
+      cause instanceof ApiError && isRefused(cause)
+        ? failure(cause)
+        : html`<p class="t-bad" role="alert">
+            ${cause instanceof Error ? cause.message : String(cause)}${isUnknown ? ' Check the result before you try again.' : ''}
+          </p>`;
     // The preview can show the same refusal.
     if (cause instanceof ApiError && isRefused(cause)) effect = nothing;
   }
@@ -91,7 +100,10 @@ async function submit(event) {
   app.update();
 }
 
-/** Shows a result until the user closes it. Nothing of it stays in the page. @param {import('./state.js').Receipt} receipt */
+/**
+ * Shows a result until the user closes it. Nothing of it stays in the page.
+ * @param {import('./state.js').Receipt} receipt
+ */
 function showReceipt({ title, view }) {
   dialog?.close();
   const receipt = document.body.appendChild(document.createElement('dialog'));
@@ -99,12 +111,26 @@ function showReceipt({ title, view }) {
   receipt.setAttribute('aria-label', title);
   receipt.addEventListener('close', () => receipt.remove());
   // A link or a button marked with `data-leaves` continues elsewhere.
-  receipt.addEventListener('click', event => { if (/** @type {Element} */ (event.target).closest('a, [data-leaves]')) receipt.close(); }, true);
-  render(html`<div class="receipt"><h2>${title}</h2>${view()}<div class="buttons"><button class="main" data-leaves>Close</button></div></div>`, receipt);
+  receipt.addEventListener(
+    'click',
+    event => {
+      if (/** @type {Element} */ (event.target).closest('a, [data-leaves]')) receipt.close();
+    },
+    true,
+  );
+  render(
+    html`<div class="receipt">
+      <h2>${title}</h2>
+      ${view()}
+      <div class="buttons"><button class="main" data-leaves>Close</button></div>
+    </div>`,
+    receipt,
+  );
   receipt.showModal();
 }
 
-const isReady = (/** @type {Action} */ action) => !app.session?.readOnly && (!action.confirm || typed === action.confirm);
+const isReady = (/** @type {Action} */ action) =>
+  !app.session?.readOnly && (!action.confirm || typed === action.confirm);
 
 /** @param {Field} field */
 function input(field) {
@@ -115,31 +141,87 @@ function input(field) {
   };
   const hint = field.hint ? html`<small>${field.hint}</small>` : nothing;
   if (field.options) {
-    return html`<label><span>${field.label}</span><select .value=${values[field.name]} @change=${set}>${field.options.map(option =>
-      html`<option ?selected=${option === values[field.name]}>${option}</option>`)}</select>${hint}</label>`;
+    return html`<label
+      ><span>${field.label}</span
+      ><select .value=${values[field.name]} @change=${set}>
+        ${field.options.map(
+          option => html`<option ?selected=${option === values[field.name]}>${option}</option>`,
+        )}</select
+      >${hint}</label
+    >`;
   }
   if (field.type === 'area') {
-    return html`<label class="whole"><span>${field.label}</span><textarea rows=${field.rows ?? 6} spellcheck="false" .value=${values[field.name]} ?required=${!field.optional} @input=${set}></textarea>${hint}</label>`;
+    return html`<label class="whole"
+      ><span>${field.label}</span
+      ><textarea
+        rows=${field.rows ?? 6}
+        spellcheck="false"
+        .value=${values[field.name]}
+        ?required=${!field.optional}
+        @input=${set}
+      ></textarea
+      >${hint}</label
+    >`;
   }
   const list = field.suggestions?.length ? `suggestions-${field.name}` : '';
-  return html`<label><span>${field.label}</span><input type=${field.type ?? 'text'} .value=${values[field.name]} ?required=${!field.optional} list=${list || nothing}
-    autocomplete=${field.type === 'password' ? 'new-password' : 'off'} spellcheck="false" @input=${set}>${hint}</label>${list
-    ? html`<datalist id=${list}>${field.suggestions?.map(value => html`<option value=${value}></option>`)}</datalist>` : nothing}`;
+  return html`<label
+      ><span>${field.label}</span
+      ><input
+        type=${field.type ?? 'text'}
+        .value=${values[field.name]}
+        ?required=${!field.optional}
+        list=${list || nothing}
+        autocomplete=${field.type === 'password' ? 'new-password' : 'off'}
+        spellcheck="false"
+        @input=${set}
+      />${hint}</label
+    >${
+      list
+        ? html`<datalist id=${list}>
+            ${field.suggestions?.map(value => html`<option value=${value}></option>`)}
+          </datalist>`
+        : nothing
+    }`;
 }
 
 function draw() {
   const action = shown;
   if (!action || !dialog) return;
   const command = withLogin(action.command(values));
-  render(html`<form @submit=${submit}><h2 id="action">${action.title}</h2>
-    ${action.text ? html`<p class="dim">${action.text}</p>` : nothing}
-    <div class="fields">${action.fields.map(field => (field.when?.(values) === false ? nothing : input(field)))}</div>
-    <div class="effect">${effect}</div>
-    ${action.confirm ? html`<label class="whole"><span>Type <b>${action.confirm}</b> to confirm</span>
-      <input .value=${typed} autocomplete="off" spellcheck="false" @input=${(/** @type {Event} */ event) => { typed = /** @type {HTMLInputElement} */ (event.target).value; draw(); }}></label>` : nothing}
-    ${[command.dmq, command.curl].filter(Boolean).map(text => html`<pre class="command">${text}</pre>`)}
-    ${error}
-    ${app.session?.readOnly ? html`<p class="dim">This console is read-only. Give the command to a person with write access.</p>` : nothing}
-    <div class="buttons"><button type="button" @click=${() => dialog?.close()}>Cancel</button>
-      <button class=${action.confirm ? 'bad' : 'main'} ?disabled=${isRunning || !isReady(action)}>${isRunning ? 'Working…' : action.button}</button></div></form>`, dialog);
+  render(
+    html`<form @submit=${submit}>
+      <h2 id="action">${action.title}</h2>
+      ${action.text ? html`<p class="dim">${action.text}</p>` : nothing}
+      <div class="fields">${action.fields.map(field => (field.when?.(values) === false ? nothing : input(field)))}</div>
+      <div class="effect">${effect}</div>
+      ${
+        action.confirm
+          ? html`<label class="whole"
+              ><span>Type <b>${action.confirm}</b> to confirm</span>
+              <input
+                .value=${typed}
+                autocomplete="off"
+                spellcheck="false"
+                @input=${(/** @type {Event} */ event) => {
+                  typed = /** @type {HTMLInputElement} */ (event.target).value;
+                  draw();
+                }}
+            /></label>`
+          : nothing
+      }
+      ${[command.dmq, command.curl].filter(Boolean).map(text => html`<pre class="command">${text}</pre>`)} ${error}
+      ${
+        app.session?.readOnly
+          ? html`<p class="dim">This console is read-only. Give the command to a person with write access.</p>`
+          : nothing
+      }
+      <div class="buttons">
+        <button type="button" @click=${() => dialog?.close()}>Cancel</button>
+        <button class=${action.confirm ? 'bad' : 'main'} ?disabled=${isRunning || !isReady(action)}>
+          ${isRunning ? 'Working…' : action.button}
+        </button>
+      </div>
+    </form>`,
+    dialog,
+  );
 }

@@ -53,7 +53,8 @@ export const exactTime = ms => `${time(ms)}.${String(new Date(ms).getMillisecond
  * @param {string} text @param {number} now @returns {number} `NaN` if the text is not a time.
  */
 export function parseMoment(text, now) {
-  const [, day, hours, minutes, seconds = '0'] = /^\s*(\d{4}-\d\d-\d\d)?[ T]?([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?\s*$/.exec(text) ?? [];
+  const [, day, hours, minutes, seconds = '0'] =
+    /^\s*(\d{4}-\d\d-\d\d)?[ T]?([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?\s*$/.exec(text) ?? [];
   const date = day ? new Date(`${day}T00:00`) : new Date(now);
   date.setHours(Number(hours), Number(minutes), Number(seconds), 0);
   if (!day && date.getTime() > now) date.setDate(date.getDate() - 1);
@@ -90,7 +91,10 @@ export const capital = text => text.charAt(0).toUpperCase() + text.slice(1);
  * @template T @param {T[][]} lists @param {(a: T, b: T) => number} byTime @returns {T[]}
  */
 export function interleave(lists, byTime) {
-  const slots = lists.flatMap(list => { const items = list.values(); return list.map(item => ({ item, items })); });
+  const slots = lists.flatMap(list => {
+    const items = list.values();
+    return list.map(item => ({ item, items }));
+  });
   return slots.sort((a, b) => byTime(a.item, b.item)).map(({ items }) => /** @type {T} */ (items.next().value));
 }
 
@@ -107,7 +111,10 @@ export function runs(numbers) {
 }
 
 /** `0–3, 7`. @param {number[]} numbers */
-export const ranges = numbers => runs(numbers).map(([from, to]) => (from === to ? `${from}` : `${from}–${to}`)).join(', ');
+export const ranges = numbers =>
+  runs(numbers)
+    .map(([from, to]) => (from === to ? `${from}` : `${from}–${to}`))
+    .join(', ');
 
 /** Quotes an argument for a shell, if necessary. @param {string} text */
 export function shell(text) {
@@ -121,7 +128,8 @@ export function shell(text) {
 
 /**
  * Decodes bytes of the API. Binary data appears as hexadecimal digits.
- * @param {{base64: string} | null | undefined} encoded @param {number} [charsMax] Decodes only the beginning, for lists.
+ * @param {{base64: string} | null | undefined} encoded
+ * @param {number} [charsMax] Decodes only the beginning, for lists.
  * @returns {Decoded | null}
  */
 export function decode(encoded, charsMax = Infinity) {
@@ -130,7 +138,9 @@ export function decode(encoded, charsMax = Infinity) {
   const size = Math.floor((base64.length * 3) / 4) - (base64.endsWith('==') ? 2 : base64.endsWith('=') ? 1 : 0);
   // Four characters are three bytes.
   const isPart = base64.length > charsMax;
-  const data = Uint8Array.from(atob(isPart ? base64.slice(0, charsMax - (charsMax % 4)) : base64), char => char.charCodeAt(0));
+  const data = Uint8Array.from(atob(isPart ? base64.slice(0, charsMax - (charsMax % 4)) : base64), char =>
+    char.charCodeAt(0),
+  );
   try {
     // With `stream`, the last character can be incomplete.
     return { text: new TextDecoder('utf-8', { fatal: true }).decode(data, { stream: isPart }), size, isBinary: false };
@@ -142,6 +152,8 @@ export function decode(encoded, charsMax = Infinity) {
 
 /** A log line as in a log file. @param {any} line */
 export function logText({ target, message, event, fields }) {
-  const values = Object.entries({ ...(event && { event }), ...fields }).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`);
+  const values = Object.entries({ ...(event && { event }), ...fields }).map(
+    ([name, value]) => ` ${name}=${JSON.stringify(value)}`,
+  );
   return `${target ? `${target}: ` : ''}${message}${values.join('')}`;
 }

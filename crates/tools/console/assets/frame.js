@@ -11,7 +11,10 @@ import { allPages, sections } from './sections.js';
 /** The form of the command at the bottom. @type {'curl' | 'dmq'} */
 let shownCommand = 'curl';
 
-const logo = html`<svg viewBox="0 0 18 18" aria-hidden="true"><path class="logo" d="M1 3h9v3H1zM1 7.5h12.500v3H1zM1 12h6v3H1z"/><path class="logo-end" d="M8 12h3v3H8z"/></svg>`;
+const logo = html`<svg viewBox="0 0 18 18" aria-hidden="true">
+  <path class="logo" d="M1 3h9v3H1zM1 7.5h12.500v3H1zM1 12h6v3H1z" />
+  <path class="logo-end" d="M8 12h3v3H8z" />
+</svg>`;
 
 /** The number and the state next to some pages, by path. @returns {Record<string, {note: string, state: string}>} */
 function badges() {
@@ -22,8 +25,20 @@ function badges() {
   return {
     '/topics': { note: total(overview.topics.total), state: overview.topics.offline ? 'bad' : '' },
     '/groups': { note: total(overview.groups.total), state: overview.groups.behind ? 'warn' : '' },
-    '/brokers': { note: total(overview.brokers.length), state: overview.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '' },
-    '/quorum': { note: overview.term ? `term ${overview.term}` : '', state: !overview.answer ? '' : !overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER') ? 'bad' : overview.nodes.some((/** @type {any} */ it) => it.error) ? 'warn' : '' },
+    '/brokers': {
+      note: total(overview.brokers.length),
+      state: overview.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '',
+    },
+    '/quorum': {
+      note: overview.term ? `term ${overview.term}` : '',
+      state: !overview.answer
+        ? ''
+        : !overview.nodes.some((/** @type {any} */ it) => it.state === 'LEADER')
+          ? 'bad'
+          : overview.nodes.some((/** @type {any} */ it) => it.error)
+            ? 'warn'
+            : '',
+    },
   };
 }
 
@@ -35,22 +50,50 @@ const WITH_PAST = ['/topics', '/groups', '/brokers', '/timeline'];
 /** The link to a section. It stays at the time that the current page shows. @param {string} path */
 function link(path) {
   const past = app.page?.moment?.();
-  return !past ? path : WITH_PAST.includes(path) ? `${path}?at=${past}` : path === '/logs' ? `/logs?until=${past}` : path;
+  return !past
+    ? path
+    : WITH_PAST.includes(path)
+      ? `${path}?at=${past}`
+      : path === '/logs'
+        ? `/logs?until=${past}`
+        : path;
 }
 
 /** The links to all pages, and the user. */
 function navigation() {
-  const { session } = app, byPath = badges();
-  const item = (/** @type {{path: string, name: string}} */ { path, name }) => html`<li><a href=${link(path)} aria-current=${isCurrent(path)}><span>${name}</span>
-    ${byPath[path]?.state ? mark(/** @type {any} */ (byPath[path].state)) : nothing}<span class="note">${byPath[path]?.note ?? ''}</span></a></li>`;
-  return html`${sections().map(({ heading, pages }) => html`<div class="section">${heading ? html`<p aria-hidden="true">${heading}</p>` : nothing}
-      <ul aria-label=${heading || nothing}>${pages.map(item)}</ul></div>`)}
-    <footer>${session?.readOnly ? html`<p>This console is read-only.</p>` : nothing}
-      <p>${session?.user ? html`${session.user} · <button class="plain" @click=${logOut}>Log out</button>` : 'Authentication is off.'}</p>
-      <p>dmq ${session?.version ?? ''}</p></footer>`;
+  const { session } = app;
+  const byPath = badges();
+  const item = (/** @type {{path: string, name: string}} */ { path, name }) =>
+    html`<li>
+      <a href=${link(path)} aria-current=${isCurrent(path)}
+        ><span>${name}</span> ${byPath[path]?.state ? mark(/** @type {any} */ (byPath[path].state)) : nothing}<span
+          class="note"
+          >${byPath[path]?.note ?? ''}</span
+        ></a
+      >
+    </li>`;
+  return html`${sections().map(
+      ({ heading, pages }) =>
+        html`<div class="section">
+          ${heading ? html`<p aria-hidden="true">${heading}</p>` : nothing}
+          <ul aria-label=${heading || nothing}>
+            ${pages.map(item)}
+          </ul>
+        </div>`,
+    )}
+    <footer>
+      ${session?.readOnly ? html`<p>This console is read-only.</p>` : nothing}
+      <p>
+        ${session?.user ? html`${session.user} · <button class="plain" @click=${logOut}>Log out</button>` : 'Authentication is off.'}
+      </p>
+      <p>dmq ${session?.version ?? ''}</p>
+    </footer>`;
 }
 
-const rail = () => html`<nav class="rail" aria-label="Pages"><a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>${navigation()}</nav>`;
+const rail = () =>
+  html`<nav class="rail" aria-label="Pages">
+    <a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>${navigation()}
+  </nav>`;
 
 /** Shows the navigation over the page, on screens that have no room for it. */
 function openMenu() {
@@ -59,8 +102,22 @@ function openMenu() {
   menu.setAttribute('aria-label', 'All pages');
   menu.addEventListener('close', () => menu.remove());
   // Each link and button leaves the menu, and so does the backdrop.
-  menu.addEventListener('click', event => { if (event.target === menu || /** @type {Element} */ (event.target).closest('a, button')) menu.close(); }, true);
-  render(html`<div class="pages"><div class="buttons"><button @click=${openPalette}>Search or run a command</button><button class="right">Close</button></div>${navigation()}</div>`, menu);
+  menu.addEventListener(
+    'click',
+    event => {
+      if (event.target === menu || /** @type {Element} */ (event.target).closest('a, button')) menu.close();
+    },
+    true,
+  );
+  render(
+    html`<div class="pages">
+      <div class="buttons">
+        <button @click=${openPalette}>Search or run a command</button><button class="right">Close</button>
+      </div>
+      ${navigation()}
+    </div>`,
+    menu,
+  );
   menu.showModal();
 }
 
@@ -72,8 +129,12 @@ async function logOut() {
 function clock() {
   const { overview, receivedAt } = app;
   if (!overview) return html`<span class="clock" role="status">connecting…</span>`;
-  const age = Date.now() - receivedAt, past = app.page?.moment?.();
-  if (past) return html`<a class="clock gone" href=${location.pathname} title="Back to live">${time(past)} <i>${duration(Math.max(0, overview.time - past))} ago</i></a>`;
+  const age = Date.now() - receivedAt;
+  const past = app.page?.moment?.();
+  if (past)
+    return html`<a class="clock gone" href=${location.pathname} title="Back to live"
+      >${time(past)} <i>${duration(Math.max(0, overview.time - past))} ago</i></a
+    >`;
   if (age > OUTDATED_MS) return html`<span class="clock gone" role="status">${duration(age)} old</span>`;
   return html`<a class="clock" href="/timeline" title=${utc(overview.time)}>${time(overview.time)} <i>live</i></a>`;
 }
@@ -81,8 +142,12 @@ function clock() {
 function top() {
   const { page } = app;
   const list = page?.parent ? allPages().find(entry => entry.path === page.parent) : undefined;
-  return html`<header class="top"><div class="crumbs">${list ? html`<a href=${link(list.path)}>${list.name}</a><span>/</span>` : nothing}<b>${page?.title ?? ''}</b></div>
-    <button class="find" @click=${openPalette}>Search or run a command<kbd>Ctrl K</kbd></button>${clock()}</header>`;
+  return html`<header class="top">
+    <div class="crumbs">
+      ${list ? html`<a href=${link(list.path)}>${list.name}</a><span>/</span>` : nothing}<b>${page?.title ?? ''}</b>
+    </div>
+    <button class="find" @click=${openPalette}>Search or run a command<kbd>Ctrl K</kbd></button>${clock()}
+  </header>`;
 }
 
 /** The command of the form that is open, or of the page. */
@@ -91,24 +156,44 @@ export const command = () => withLogin(app.page?.command() ?? { curl: '', dmq: '
 export const copyCommand = () => copy(command()[shownCommand], 'command');
 
 function foot() {
-  const tab = (/** @type {'curl' | 'dmq'} */ name) => html`<button class="plain" aria-pressed=${String(shownCommand === name)}
-    @click=${() => { shownCommand = name; app.update(); }}>${name}</button>`;
-  return html`<footer class="foot" aria-label="The same in a terminal"><code><i>$</i> ${command()[shownCommand]}</code>
-    <div class="way">${tab('curl')}${tab('dmq')}<button class="plain" @click=${copyCommand}>Copy</button></div></footer>`;
+  const tab = (/** @type {'curl' | 'dmq'} */ name) =>
+    html`<button
+      class="plain"
+      aria-pressed=${String(shownCommand === name)}
+      @click=${() => {
+        shownCommand = name;
+        app.update();
+      }}
+    >
+      ${name}
+    </button>`;
+  return html`<footer class="foot" aria-label="The same in a terminal">
+    <code><i>$</i> ${command()[shownCommand]}</code>
+    <div class="way">${tab('curl')}${tab('dmq')}<button class="plain" @click=${copyCommand}>Copy</button></div>
+  </footer>`;
 }
 
 function tabbar() {
   const shown = allPages().filter(entry => ['/', '/topics', '/groups', '/timeline'].includes(entry.path));
-  return html`<nav class="tabbar" aria-label="Pages on small screens">${shown.map(entry =>
-    html`<a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}>${entry.name}</a>`)}<button class="plain" @click=${openMenu}>More</button></nav>`;
+  return html`<nav class="tabbar" aria-label="Pages on small screens">
+    ${shown.map(
+      entry => html`<a href=${link(entry.path)} aria-current=${isCurrent(entry.path)}>${entry.name}</a>`,
+    )}<button class="plain" @click=${openMenu}>More</button>
+  </nav>`;
 }
 
 function missing() {
   const parts = app.overview?.missing ?? [];
-  return parts.length ? html`<div class="panel gap" role="status">${parts.map((/** @type {string} */ text) => html`<p>${mark('off')} Not up to date: ${text}</p>`)}</div>` : nothing;
+  return parts.length
+    ? html`<div class="panel gap" role="status">
+        ${parts.map((/** @type {string} */ text) => html`<p>${mark('off')} Not up to date: ${text}</p>`)}
+      </div>`
+    : nothing;
 }
 
 /** @param {unknown} content */
-export const frame = content => html`<a class="skip" href="#main">Skip to the content</a>${rail()}${top()}
-  <main id="main" tabindex="-1">${missing()}${content}</main>${foot()}${tabbar()}
-  <div class="toast" role="status" aria-live="polite">${app.notice}</div>`;
+export const frame = content =>
+  html`<a class="skip" href="#main">Skip to the content</a>${rail()}${top()}
+    <main id="main" tabindex="-1">${missing()}${content}</main>
+    ${foot()}${tabbar()}
+    <div class="toast" role="status" aria-live="polite">${app.notice}</div>`;

@@ -24,13 +24,27 @@ const nameOf = member => member.instanceId ?? (member.streams ? threadOf(member)
 const processOf = member => member.streams.processId.slice(0, 8);
 
 /** The client ids of Kafka Streams contain the process id, and differ only at their end. @param {any} member */
-const threadOf = member => member.clientId.replace(/^.*StreamThread-(\d+)-consumer$/, (/** @type {string} */ _, /** @type {string} */ thread) => `${processOf(member)}/${thread}`);
+const threadOf = member =>
+  member.clientId.replace(
+    /^.*StreamThread-(\d+)-consumer$/,
+    (/** @type {string} */ _, /** @type {string} */ thread) => `${processOf(member)}/${thread}`,
+  );
 
 /** Partitions with the same member are next to each other. @param {any} group */
 export function lanes({ offsets, members, groupType }) {
   const byId = new Map(members.map((/** @type {any} */ member) => [member.memberId, nameOf(member)]));
-  const sorted = [...offsets].sort((a, b) => Number(!a.memberId) - Number(!b.memberId) || (a.memberId ?? '').localeCompare(b.memberId ?? '') || a.topic.localeCompare(b.topic) || a.partition - b.partition);
-  return sorted.map((offset, i) => ({ ...offset, member: byId.get(offset.memberId) ?? (groupType === 'share' ? 'shared' : 'not assigned'), isFirst: !i || offset.memberId !== sorted[i - 1].memberId }));
+  const sorted = [...offsets].sort(
+    (a, b) =>
+      Number(!a.memberId) - Number(!b.memberId) ||
+      (a.memberId ?? '').localeCompare(b.memberId ?? '') ||
+      a.topic.localeCompare(b.topic) ||
+      a.partition - b.partition,
+  );
+  return sorted.map((offset, i) => ({
+    ...offset,
+    member: byId.get(offset.memberId) ?? (groupType === 'share' ? 'shared' : 'not assigned'),
+    isFirst: !i || offset.memberId !== sorted[i - 1].memberId,
+  }));
 }
 
 /** A round time that is at least as long as the largest lag. @param {any[]} offsets */
@@ -44,16 +58,21 @@ const FORECAST_MS_MIN = 60000;
 const FORECAST_MS_MAX = 300000;
 
 /**
- * Predicts the end of the lag from its change in the last minutes. `null` if the group keeps up, or if too little is known.
+ * Predicts the end of the lag from its change in the last minutes. `null` if the group keeps up, or if too little is
+ * known.
  * @param {{from: number, step: number, values: (number | null)[]}} history
  */
 export function forecast({ from, step, values }) {
-  const known = values.flatMap((lag, i) => (lag == null ? [] : [{ lag, time: from + i * step }])), last = known.at(-1);
+  const known = values.flatMap((lag, i) => (lag == null ? [] : [{ lag, time: from + i * step }]));
+  const last = known.at(-1);
   const first = known.find(it => last && it.time >= last.time - FORECAST_MS_MAX);
   if (!last || !first || last.lag <= BEHIND_MS || last.time - first.time < FORECAST_MS_MIN) return null;
   const speed = (first.lag - last.lag) / (last.time - first.time);
-  if (speed > 0.01) return `At the speed of the last minutes, it catches up at ${moment(last.time + last.lag / speed)}.`;
-  return speed < -0.01 ? `The lag grows by ${duration(-speed * 60000)} per minute.` : 'The lag does not change: it reads as fast as producers write.';
+  if (speed > 0.01)
+    return `At the speed of the last minutes, it catches up at ${moment(last.time + last.lag / speed)}.`;
+  return speed < -0.01
+    ? `The lag grows by ${duration(-speed * 60000)} per minute.`
+    : 'The lag does not change: it reads as fast as producers write.';
 }
 
 /** A log line about the group in words. @param {any} line */
@@ -61,13 +80,33 @@ const eventText = line => capital(rebalanceEvent(line)[0]?.note ?? logText(line)
 
 /** @param {any[]} all @param {number} length */
 function lane(all, length, hasOneTopic = false) {
-  return repeat(all, it => `${it.topic} ${it.partition}`, it => {
-    const isBehind = it.lagMs > BEHIND_MS, read = it.lagMs == null ? null : 100 - (100 * it.lagMs) / length;
-    return html`<tr class=${`lane ${isBehind ? 'stuck' : ''} ${it.isFirst ? 'first' : ''}`}><td class="cut who">${it.isFirst ? it.member : html`<span class="hidden">${it.member}</span>`}</td>
-      <td class="cut dim">${hasOneTopic ? '' : `${it.topic}:`}${it.partition}</td>
-      <td class="draw"><div class="tape" aria-hidden="true">${read == null ? html`<i class="unknown"></i>` : html`<i class="read" style=${`width:${read}%`}></i><i class="todo" style=${`left:${read}%`}></i><i class="at" style=${`left:${read}%`}></i>`}</div></td>
-      <td class="num s">${it.lagMs == null ? 'unknown' : duration(it.lagMs)}</td><td class="num n">${exact(it.lag)}</td><td class="num dim wide" title=${it.committedAt ? `committed ${utc(it.committedAt)}` : 'no committed offset'}>${exact(it.offset)}</td></tr>`;
-  });
+  return repeat(
+    all,
+    it => `${it.topic} ${it.partition}`,
+    it => {
+      const isBehind = it.lagMs > BEHIND_MS;
+      const read = it.lagMs == null ? null : 100 - (100 * it.lagMs) / length;
+      return html`<tr class=${`lane ${isBehind ? 'stuck' : ''} ${it.isFirst ? 'first' : ''}`}>
+        <td class="cut who">${it.isFirst ? it.member : html`<span class="hidden">${it.member}</span>`}</td>
+        <td class="cut dim">${hasOneTopic ? '' : `${it.topic}:`}${it.partition}</td>
+        <td class="draw">
+          <div class="tape" aria-hidden="true">
+            ${
+              read == null
+                ? html`<i class="unknown"></i>`
+                : html`<i class="read" style=${`width:${read}%`}></i><i class="todo" style=${`left:${read}%`}></i
+                    ><i class="at" style=${`left:${read}%`}></i>`
+            }
+          </div>
+        </td>
+        <td class="num s">${it.lagMs == null ? 'unknown' : duration(it.lagMs)}</td>
+        <td class="num n">${exact(it.lag)}</td>
+        <td class="num dim wide" title=${it.committedAt ? `committed ${utc(it.committedAt)}` : 'no committed offset'}>
+          ${exact(it.offset)}
+        </td>
+      </tr>`;
+    },
+  );
 }
 
 /** The first part of the explanation, and its evidence. @param {any} group @returns {[string, string]} */
@@ -75,12 +114,18 @@ function answer(group) {
   // Older brokers do not explain groups.
   const text = group.explanation?.text ?? `${group.groupId} has not read ${count(group.lag, 'record')}`;
   const end = text.indexOf('; ', group.groupId.length);
-  const readers = group.workers?.count && !group.members.length ? count(group.workers.count, 'REST worker') : count(group.members.length, 'member');
+  const readers =
+    group.workers?.count && !group.members.length
+      ? count(group.workers.count, 'REST worker')
+      : count(group.members.length, 'member');
   const total = `The group has ${readers} and reads ${count(group.offsets.length, 'partition')}.`;
   return end < 0 ? [`${text}.`, total] : [`${text.slice(0, end)}.`, `${capital(text.slice(end + 2))}. ${total}`];
 }
 
-/** The first partition of the member that is furthest behind. The slowest one changes with each request. @param {any} group */
+/**
+ * The first partition of the member that is furthest behind. The slowest one changes with each request.
+ * @param {any} group
+ */
 export function slowestOf({ offsets }) {
   const slowest = [...offsets].sort((a, b) => (b.lagMs ?? 0) - (a.lagMs ?? 0))[0];
   return offsets.find((/** @type {any} */ it) => it.memberId === slowest.memberId && it.lagMs > BEHIND_MS) ?? slowest;
@@ -89,89 +134,257 @@ export function slowestOf({ offsets }) {
 /** Brokers put a slash before the address, like Kafka. @param {any} member */
 const hostOf = member => member.clientHost.replace(/^\//, '');
 
-/** The connections of a member, unless another member has the same client id and host. @param {any} group @param {any} member @param {any[]} clients */
+/**
+ * The connections of a member, unless another member has the same client id and host.
+ * @param {any} group
+ * @param {any} member
+ * @param {any[]} clients
+ */
 function connectionOf(group, member, clients) {
-  const twins = group.members.filter((/** @type {any} */ it) => it.clientId === member.clientId && it.clientHost === member.clientHost);
-  return twins.length === 1 ? clients.find(({ client }) => client.clientId === member.clientId && client.host === hostOf(member)) : undefined;
+  const twins = group.members.filter(
+    (/** @type {any} */ it) => it.clientId === member.clientId && it.clientHost === member.clientHost,
+  );
+  return twins.length === 1
+    ? clients.find(({ client }) => client.clientId === member.clientId && client.host === hostOf(member))
+    : undefined;
 }
 
-/** The member whose offset in the slowest partition has not changed for a long time. @param {any} group @param {any[]} clients @param {number} now */
+/**
+ * The member whose offset in the slowest partition has not changed for a long time.
+ * @param {any} group
+ * @param {any[]} clients
+ * @param {number} now
+ */
 export function stuckMember(group, clients, now) {
-  const place = slowestOf(group), member = group.members.find((/** @type {any} */ it) => it.memberId === place?.memberId);
-  if (!member || group.state !== 'Stable' || !(place.lagMs > BEHIND_MS && now - (place.unchangedSince ?? place.committedAt) > BEHIND_MS)) return null;
+  const place = slowestOf(group);
+  const member = group.members.find((/** @type {any} */ it) => it.memberId === place?.memberId);
+  if (
+    !member ||
+    group.state !== 'Stable' ||
+    !(place.lagMs > BEHIND_MS && now - (place.unchangedSince ?? place.committedAt) > BEHIND_MS)
+  )
+    return null;
   const lastRequestAt = connectionOf(group, member, clients)?.lastRequestAt;
   return { member, name: nameOf(member), place, lastRequestAt, isSilent: now - lastRequestAt > SILENT_MS };
 }
 /** @typedef {ReturnType<typeof stuckMember>} Stuck */
 
-/** Facts about the group, each with its state. @param {any} group @param {Stuck} stuck @returns {['ok' | 'warn', string, unknown][]} */
+/**
+ * Facts about the group, each with its state.
+ * @param {any} group
+ * @param {Stuck} stuck
+ * @returns {['ok' | 'warn', string, unknown][]}
+ */
 function checks(group, stuck) {
-  const place = slowestOf(group), some = (/** @type {any[]} */ all) => `${names(all.map(it => `${it.topic}:${it.partition}`))}.`;
-  const free = group.offsets.filter((/** @type {any} */ it) => !it.memberId), unknown = group.offsets.filter((/** @type {any} */ it) => it.logEndOffset == null);
+  const place = slowestOf(group);
+  const some = (/** @type {any[]} */ all) => `${names(all.map(it => `${it.topic}:${it.partition}`))}.`;
+  const free = group.offsets.filter((/** @type {any} */ it) => !it.memberId);
+  const unknown = group.offsets.filter((/** @type {any} */ it) => it.logEndOffset == null);
   /** @type {['ok' | 'warn', string, unknown][]} */ const facts = [];
   if (place?.committedAt && place.lagMs > BEHIND_MS) {
-    const record = path`/topics/${place.topic}` + query({ partition: place.partition, offset: Math.max(place.offset, place.logStartOffset ?? 0) });
-    facts.push(['warn', `${stuck ? `${stuck.name} is stuck` : 'The group is'} at offset ${exact(place.offset)} of ${place.topic}:${place.partition}`,
-      html`${place.unchangedSince < place.committedAt ? `All commits since ${moment(place.unchangedSince)} had this offset. ` : ''}The last commit was at ${moment(place.committedAt)}. <a class="link" href=${record}>View the next record</a>`]);
+    const record =
+      path`/topics/${place.topic}` +
+      query({ partition: place.partition, offset: Math.max(place.offset, place.logStartOffset ?? 0) });
+    facts.push([
+      'warn',
+      `${stuck ? `${stuck.name} is stuck` : 'The group is'} at offset ${exact(place.offset)} of ${place.topic}:${place.partition}`,
+      html`${place.unchangedSince < place.committedAt ? `All commits since ${moment(place.unchangedSince)} had this offset. ` : ''}The
+        last commit was at ${moment(place.committedAt)}. <a class="link" href=${record}>View the next record</a>`,
+    ]);
   }
   if (stuck?.lastRequestAt) {
-    facts.push(stuck.isSilent ? ['warn', `${stuck.name} has sent no request since ${moment(stuck.lastRequestAt)}`, 'Its process is paused, or it cannot reach the brokers.']
-      : ['ok', `${stuck.name} still sends requests`, 'Its host and its network work, so its code probably hangs or does not commit.']);
+    facts.push(
+      stuck.isSilent
+        ? [
+            'warn',
+            `${stuck.name} has sent no request since ${moment(stuck.lastRequestAt)}`,
+            'Its process is paused, or it cannot reach the brokers.',
+          ]
+        : [
+            'ok',
+            `${stuck.name} still sends requests`,
+            'Its host and its network work, so its code probably hangs or does not commit.',
+          ],
+    );
   }
   // REST workers do not join their group.
-  if (group.workers?.count && !group.members.length) facts.push(['ok', 'Workers poll it over REST', `They have finished ${count(group.workers.finished, 'record')} in the last ${duration(group.workers.periodMs)}.`]);
-  else facts.push([group.state === 'Stable' ? 'ok' : 'warn', capital(group.stateText), `${group.groupType === 'streams' ? 'Streams group, generation' : 'Generation'} ${group.generation}, protocol ${group.protocol || 'none'}.`]);
-  for (const { code, detail } of group.statuses ?? []) facts.push(['warn', capital(code.toLowerCase().replaceAll('_', ' ')), detail]);
-  if (group.members.length && free.length && group.groupType !== 'share') facts.push(['warn', `No member reads ${count(free.length, 'partition')}`, some(free)]);
-  if (unknown.length) facts.push(['warn', `The end of ${count(unknown.length, 'partition')} is unknown`, some(unknown)]);
+  if (group.workers?.count && !group.members.length)
+    facts.push([
+      'ok',
+      'Workers poll it over REST',
+      `They have finished ${count(group.workers.finished, 'record')} in the last ${duration(group.workers.periodMs)}.`,
+    ]);
+  else
+    facts.push([
+      group.state === 'Stable' ? 'ok' : 'warn',
+      capital(group.stateText),
+      `${group.groupType === 'streams' ? 'Streams group, generation' : 'Generation'} ${group.generation}, ` +
+        `protocol ${group.protocol || 'none'}.`,
+    ]);
+  for (const { code, detail } of group.statuses ?? [])
+    facts.push(['warn', capital(code.toLowerCase().replaceAll('_', ' ')), detail]);
+  if (group.members.length && free.length && group.groupType !== 'share')
+    facts.push(['warn', `No member reads ${count(free.length, 'partition')}`, some(free)]);
+  if (unknown.length)
+    facts.push(['warn', `The end of ${count(unknown.length, 'partition')} is unknown`, some(unknown)]);
   else if (place) facts.push(['ok', 'All its partitions are available', 'Their leaders respond.']);
   return facts;
 }
 
 /** @param {any} group @param {Stuck} stuck @param {string | null} outlook */
 function nextSteps({ groupId, explanation }, stuck, outlook) {
-  const commands = (explanation?.next ?? []).filter((/** @type {string} */ it) => it !== `dmq group describe ${shell(groupId)}`);
+  const commands = (explanation?.next ?? []).filter(
+    (/** @type {string} */ it) => it !== `dmq group describe ${shell(groupId)}`,
+  );
   if (!stuck && !outlook && !commands.length) return nothing;
   // A member that sends no requests is not stuck because of the record.
-  const skip = stuck && !stuck.isSilent && resetOffsets(groupId, { to: 'shift', value: '1', topic: stuck.place.topic, partition: String(stuck.place.partition) });
-  return html`<h2>What happens next</h2><p>${outlook} ${!stuck ? '' : stuck.isSilent ? `The coordinator removes ${stuck.name} when its session times out, and assigns its partitions again.`
-    : `If ${stuck.name} does not poll within its max.poll.interval.ms, it leaves the group. The next owner of its partitions begins with the same record.`}</p>
+  const skip =
+    stuck &&
+    !stuck.isSilent &&
+    resetOffsets(groupId, {
+      to: 'shift',
+      value: '1',
+      topic: stuck.place.topic,
+      partition: String(stuck.place.partition),
+    });
+  return html`<h2>What happens next</h2>
+    <p>
+      ${outlook}
+      ${
+        !stuck
+          ? ''
+          : stuck.isSilent
+            ? `The coordinator removes ${stuck.name} when its session times out, and assigns its partitions again.`
+            : `If ${stuck.name} does not poll within its max.poll.interval.ms, ` +
+              `it leaves the group. The next owner of its partitions begins with the same record.`
+      }
+    </p>
     ${commands.map((/** @type {string} */ command) => html`<pre class="command">${command}</pre>`)}
-    ${skip ? html`<p class="buttons"><button @click=${() => openForm(skip)}>Skip this record…</button><span class="faint note">Only if the record is the cause: the group never reads it. Stop all members first.</span></p>` : nothing}`;
+    ${
+      skip
+        ? html`<p class="buttons">
+            <button @click=${() => openForm(skip)}>Skip this record…</button
+            ><span class="faint note"
+              >Only if the record is the cause: the group never reads it. Stop all members first.</span
+            >
+          </p>`
+        : nothing
+    }`;
 }
 
 /** @param {any} group @param {any[]} clients @param {Stuck} stuck */
-const memberTable = (group, clients, stuck) => html`<section><table><thead><tr><th>Members</th><th>Host</th><th class="wide">Software</th><th>Partitions</th></tr></thead><tbody>${
-  group.members.slice(0, PARTITIONS_MAX).map((/** @type {any} */ member) => html`<tr title=${member.memberId}><td class="cut"><span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span></td>
-    <td class="dim">${hostOf(member)}</td><td class="cut dim wide">${connectionOf(group, member, clients)?.client.software ?? '–'}</td>
-    <td class="cut dim">${member.assignment.map((/** @type {any} */ it) => `${it.topic}: ${ranges(it.partitions)}`).join('; ')}</td></tr>`)}</tbody></table></section>`;
+const memberTable = (group, clients, stuck) =>
+  html`<section>
+    <table>
+      <thead>
+        <tr>
+          <th>Members</th>
+          <th>Host</th>
+          <th class="wide">Software</th>
+          <th>Partitions</th>
+        </tr>
+      </thead>
+      <tbody>
+        ${group.members.slice(0, PARTITIONS_MAX).map(
+          (/** @type {any} */ member) =>
+            html`<tr title=${member.memberId}>
+              <td class="cut">
+                <span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span>
+              </td>
+              <td class="dim">${hostOf(member)}</td>
+              <td class="cut dim wide">${connectionOf(group, member, clients)?.client.software ?? '–'}</td>
+              <td class="cut dim">
+                ${member.assignment.map((/** @type {any} */ it) => `${it.topic}: ${ranges(it.partitions)}`).join('; ')}
+              </td>
+            </tr>`,
+        )}
+      </tbody>
+    </table>
+  </section>`;
 
 /** Names tasks as Kafka Streams does, with ranges of partitions. @param {any[]} tasks */
-const taskNames = tasks => tasks.flatMap(it => ranges(it.partitions).split(', ').map(range => `${it.subtopology}_${range}`)).join(', ') || '–';
+const taskNames = tasks =>
+  tasks
+    .flatMap(it =>
+      ranges(it.partitions)
+        .split(', ')
+        .map(range => `${it.subtopology}_${range}`),
+    )
+    .join(', ') || '–';
 
-/** The members of a streams group. Those of one process are next to each other. @param {any} group @param {Stuck} stuck */
+/**
+ * The members of a streams group. Those of one process are next to each other.
+ * @param {any} group
+ * @param {Stuck} stuck
+ */
 function taskTable(group, stuck) {
-  const members = [...group.members].sort((a, b) => a.streams.processId.localeCompare(b.streams.processId) || a.clientId.localeCompare(b.clientId));
-  return html`<section><table><thead><tr><th>Members</th><th class="wide">Process</th><th class="wide">Host</th><th>Active tasks</th><th>Standby tasks</th></tr></thead><tbody>${
-    members.slice(0, PARTITIONS_MAX).map(member => html`<tr title=${member.memberId}><td class="cut"><span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span></td>
-      <td class="dim wide" title=${member.streams.processId}>${processOf(member)}</td><td class="dim wide">${hostOf(member)}</td>
-      <td class="cut dim">${taskNames(member.streams.activeTasks)}</td><td class="cut dim">${taskNames(member.streams.standbyTasks)}</td></tr>`)}</tbody></table></section>`;
+  const members = [...group.members].sort(
+    (a, b) => a.streams.processId.localeCompare(b.streams.processId) || a.clientId.localeCompare(b.clientId),
+  );
+  return html`<section>
+    <table>
+      <thead>
+        <tr>
+          <th>Members</th>
+          <th class="wide">Process</th>
+          <th class="wide">Host</th>
+          <th>Active tasks</th>
+          <th>Standby tasks</th>
+        </tr>
+      </thead>
+      <tbody>
+        ${members.slice(0, PARTITIONS_MAX).map(
+          member =>
+            html`<tr title=${member.memberId}>
+              <td class="cut">
+                <span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span>
+              </td>
+              <td class="dim wide" title=${member.streams.processId}>${processOf(member)}</td>
+              <td class="dim wide">${hostOf(member)}</td>
+              <td class="cut dim">${taskNames(member.streams.activeTasks)}</td>
+              <td class="cut dim">${taskNames(member.streams.standbyTasks)}</td>
+            </tr>`,
+        )}
+      </tbody>
+    </table>
+  </section>`;
 }
 
 /** @param {any} group */
 function lagTable(group) {
-  const rows = lanes(group), length = scale(group.offsets), topics = [...new Set(rows.map(it => it.topic))];
-  return html`<section><div class="head"><h2>Lag by partition</h2><span class="right note">${names(topics)}</span></div>
-    <table class="lanes"><thead><tr><th>Member</th><th><span class="hidden">Partition</span></th><th class="draw"><span>${duration(length)} ago</span><span>now</span></th><th class="num">Lag</th><th class="num">Records</th><th class="num wide">Offset</th></tr></thead>
-    <tbody>${lane(rows.slice(0, PARTITIONS_MAX), length, topics.length === 1)}</tbody></table>
-    ${rows.length > PARTITIONS_MAX ? html`<p class="faint">and ${exact(rows.length - PARTITIONS_MAX)} more partitions</p>` : nothing}</section>`;
+  const rows = lanes(group);
+  const length = scale(group.offsets);
+  const topics = [...new Set(rows.map(it => it.topic))];
+  return html`<section>
+    <div class="head">
+      <h2>Lag by partition</h2>
+      <span class="right note">${names(topics)}</span>
+    </div>
+    <table class="lanes">
+      <thead>
+        <tr>
+          <th>Member</th>
+          <th><span class="hidden">Partition</span></th>
+          <th class="draw"><span>${duration(length)} ago</span><span>now</span></th>
+          <th class="num">Lag</th>
+          <th class="num">Records</th>
+          <th class="num wide">Offset</th>
+        </tr>
+      </thead>
+      <tbody>
+        ${lane(rows.slice(0, PARTITIONS_MAX), length, topics.length === 1)}
+      </tbody>
+    </table>
+    ${rows.length > PARTITIONS_MAX ? html`<p class="faint">and ${exact(rows.length - PARTITIONS_MAX)} more partitions</p>` : nothing}
+  </section>`;
 }
 
 /** @param {string} name @returns {import('./state.js').Page} */
 export function groupPage(name) {
   const url = path`/api/v1/groups/${name}`;
-  const found = resource(async () => ({ ...await call(url), measuredAt: app.overview?.time ?? Date.now() }));
-  const history = resource(() => trend('group', name)), connections = resource(() => call('/api/v1/connections'));
+  const found = resource(async () => ({ ...(await call(url)), measuredAt: app.overview?.time ?? Date.now() }));
+  const history = resource(() => trend('group', name));
+  const connections = resource(() => call('/api/v1/connections'));
   const events = resource(() => call(`/api/v1/logs${query({ level: 'INFO', text: `group=${JSON.stringify(name)}` })}`));
   const refreshConnections = atMostEvery(TREND_STEP_MS, connections.refresh);
   let generation = -1;
@@ -183,26 +396,89 @@ export function groupPage(name) {
     generation = found.data.generation;
     await events.refresh();
   };
-  const eventList = () => html`<section><h2>Events</h2><table><tbody>${events.data.lines.slice(0, EVENTS_MAX).map((/** @type {any} */ line) =>
-    html`<tr><td class="when" title=${utc(line.time)}>${moment(line.time)}</td><td class="cut">${eventText(line)}</td></tr>`)}</tbody></table></section>`;
+  const eventList = () =>
+    html`<section>
+      <h2>Events</h2>
+      <table>
+        <tbody>
+          ${events.data.lines.slice(0, EVENTS_MAX).map(
+            (/** @type {any} */ line) =>
+              html`<tr>
+                <td class="when" title=${utc(line.time)}>${moment(line.time)}</td>
+                <td class="cut">${eventText(line)}</td>
+              </tr>`,
+          )}
+        </tbody>
+      </table>
+    </section>`;
   // A line needs two values.
-  const lag = () => (history.data && history.data.values.length > 1 ? html`<section class="low"><div class="head"><h2>Lag over time</h2></div>${
-    timeline({ ...history.data, first: history.data.values, label: 'Lag', format: duration, markers: [], choose })}</section>` : nothing);
+  const lag = () =>
+    history.data && history.data.values.length > 1
+      ? html`<section class="low">
+          <div class="head"><h2>Lag over time</h2></div>
+          ${timeline({
+            ...history.data,
+            first: history.data.values,
+            label: 'Lag',
+            format: duration,
+            markers: [],
+            choose,
+          })}
+        </section>`
+      : nothing;
   return {
-    title: name, section: '/groups', parent: '/groups', interval: 1000, refresh,
+    title: name,
+    section: '/groups',
+    parent: '/groups',
+    interval: 1000,
+    refresh,
     command: () => read(url, `dmq group describe ${shell(name)}`),
     view() {
       const { data: group, error } = found;
-      if (!group) return html`<section class="answer"><h1>${name}</h1><p role="status">${error?.message ?? 'Loading…'}</p></section>`;
-      const clients = connections.data?.clients ?? [], stuck = stuckMember(group, clients, group.measuredAt);
+      if (!group)
+        return html`<section class="answer">
+          <h1>${name}</h1>
+          <p role="status">${error?.message ?? 'Loading…'}</p>
+        </section>`;
+      const clients = connections.data?.clients ?? [];
+      const stuck = stuckMember(group, clients, group.measuredAt);
       const age = (app.overview?.time ?? 0) - group.measuredAt;
       const [headline, evidence] = answer(group);
-      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(resetOffsets(name))}>Reset offsets…</button><button @click=${() => openForm(deleteGroup(name))}>Delete…</button></div>
-          <h1>${headline}</h1><p>${evidence}</p>${error || age > CURRENT_MS ? html`<p class="t-warn" role="status">Not up to date: these values are ${duration(Math.max(0, age))} old. ${capital(error?.message ?? 'the coordinator has not responded since')}.</p>` : nothing}</section>
-        <div class="cols two"><div class="stack"><section><h2>${group.explanation?.healthy === false ? 'Why' : 'State'}</h2>
-            <ul class="why">${checks(group, stuck).map(([state, text, note]) => html`<li>${mark(state)}<div>${text}<small>${note}</small></div></li>`)}</ul>
-            ${nextSteps(group, stuck, history.data && forecast(history.data))}</section>${group.members[0]?.streams ? taskTable(group, stuck) : group.members.length ? memberTable(group, clients, stuck) : nothing}</div>
-          <div class="stack">${lagTable(group)}${lag()}</div></div>
+      return html`<section class="answer">
+          <div class="acts">
+            <button @click=${() => openForm(resetOffsets(name))}>Reset offsets…</button
+            ><button @click=${() => openForm(deleteGroup(name))}>Delete…</button>
+          </div>
+          <h1>${headline}</h1>
+          <p>${evidence}</p>
+          ${
+            error || age > CURRENT_MS
+              ? html`<p class="t-warn" role="status">
+                  Not up to date: these values are ${duration(Math.max(0, age))} old.
+                  ${capital(error?.message ?? 'the coordinator has not responded since')}.
+                </p>`
+              : nothing
+          }
+        </section>
+        <div class="cols two">
+          <div class="stack">
+            <section>
+              <h2>${group.explanation?.healthy === false ? 'Why' : 'State'}</h2>
+              <ul class="why">
+                ${checks(group, stuck).map(
+                  ([state, text, note]) =>
+                    html`<li>
+                      ${mark(state)}
+                      <div>${text}<small>${note}</small></div>
+                    </li>`,
+                )}
+              </ul>
+              ${nextSteps(group, stuck, history.data && forecast(history.data))}
+            </section>
+            ${group.members[0]?.streams ? taskTable(group, stuck) : group.members.length ? memberTable(group, clients, stuck) : nothing}
+          </div>
+          <div class="stack">${lagTable(group)}${lag()}</div>
+        </div>
         ${events.data?.lines.length ? eventList() : nothing}`;
     },
   };

@@ -25,12 +25,20 @@ export function valueJson(text) {
   }
 }
 
-/** Sets a value. An existing key must still have the revision that the page shows. @param {Entry} [entry] @returns {import('./state.js').Action} */
+/**
+ * Sets a value. An existing key must still have the revision that the page shows.
+ * @param {Entry} [entry]
+ * @returns {import('./state.js').Action}
+ */
 const put = entry => {
-  const json = (/** @type {Record<string, string>} */ { value }) => `{"value": ${valueJson(value)}${entry ? `, "ifRevision": ${entry.revision}` : ''}}`;
+  const json = (/** @type {Record<string, string>} */ { value }) =>
+    `{"value": ${valueJson(value)}${entry ? `, "ifRevision": ${entry.revision}` : ''}}`;
   return {
     title: entry ? `Change ${entry.key}` : 'Set a key',
-    fields: [...(entry ? [] : [{ name: 'key', label: 'Key', hint: 'for example app/db' }]), { name: 'value', label: 'Value', type: 'area', hint: 'JSON or text' }],
+    fields: [
+      ...(entry ? [] : [{ name: 'key', label: 'Key', hint: 'for example app/db' }]),
+      { name: 'value', label: 'Value', type: 'area', hint: 'JSON or text' },
+    ],
     button: entry ? 'Change' : 'Set',
     command(values) {
       const key = entry?.key ?? values.key;
@@ -55,7 +63,10 @@ const remove = ({ key, revision }) => {
     fields: [],
     button: 'Delete',
     command: () => change('DELETE', url, undefined, `dmq kv delete ${shell(key)} --if-revision ${revision}`),
-    async submit() { await call(url, { method: 'DELETE' }); return `Deleted ${key}.`; },
+    async submit() {
+      await call(url, { method: 'DELETE' });
+      return `Deleted ${key}.`;
+    },
   };
 };
 
@@ -76,7 +87,8 @@ export const add = ({ key }) => {
 };
 
 /** @param {Entry} entry */
-const lifetime = ({ session, ttlMs }) => (session ? 'until its session ends' : ttlMs ? `${duration(ttlMs)} after the last write` : '');
+const lifetime = ({ session, ttlMs }) =>
+  session ? 'until its session ends' : ttlMs ? `${duration(ttlMs)} after the last write` : '';
 
 /** @returns {import('./state.js').Page} */
 export function keysPage(search = new URLSearchParams()) {
@@ -86,23 +98,98 @@ export function keysPage(search = new URLSearchParams()) {
   const list = resource(async () => {
     const found = await call(url());
     // A value can have 64 KiB.
-    return { ...found, keys: found.keys.map((/** @type {Entry} */ it) => ({ ...it, text: JSON.stringify(it.value).slice(0, VALUE_CHARS) })) };
+    return {
+      ...found,
+      keys: found.keys.map((/** @type {Entry} */ it) => ({
+        ...it,
+        text: JSON.stringify(it.value).slice(0, VALUE_CHARS),
+      })),
+    };
   });
-  const size = () => (status.data?.keys !== undefined ? ` The store has ${count(status.data.keys, 'key')} with ${bytes(status.data.bytes)} of at most ${bytes(status.data.bytesMax)}, and ${count(status.data.sessions, 'session')}.` : '');
+  const size = () =>
+    status.data?.keys !== undefined
+      ? ` The store has ${count(status.data.keys, 'key')} with ${bytes(status.data.bytes)} of ` +
+        `at most ${bytes(status.data.bytesMax)}, and ${count(status.data.sessions, 'session')}.`
+      : '';
   return {
-    title: 'Keys', section: '/keys', interval: 2000, refresh: async () => { await Promise.all([list.refresh(), status.refresh()]); },
+    title: 'Keys',
+    section: '/keys',
+    interval: 2000,
+    refresh: async () => {
+      await Promise.all([list.refresh(), status.refresh()]);
+    },
     command: () => read(url(), prefix ? `dmq kv list ${shell(prefix)}` : 'dmq kv list'),
     view() {
       const { data, error } = list;
       /** @type {Entry[]} */ const keys = data?.keys ?? [];
-      return html`<section class="answer"><div class="acts"><button @click=${() => openForm(put())}>Set a key…</button></div>
-          <h1>${data ? `${data.next ? 'More than ' : ''}${count(keys.length, 'key')}${prefix ? ` with “${prefix}”` : ''}` : 'Keys'}</h1>
-          <p>${error?.message ?? (data ? `${keys.length ? `Revision ${exact(data.revision)}.` : 'Programs use keys for settings, counters, locks and elections.'}${size()}` : 'Loading…')}</p></section>
-        <label class="filter"><span class="hidden">Beginning of the key</span><input data-filter type="search" placeholder="Beginning of the key" .value=${prefix} spellcheck="false"
-          @input=${(/** @type {any} */ event) => { prefix = event.target.value; app.update(); list.refresh(); }}></label>
-        ${keys.length ? html`<table><thead><tr><th>Key</th><th>Value</th><th class="wide">Lifetime</th><th class="num wide">Revision</th><th><span class="hidden">Actions</span></th></tr></thead>
-          <tbody>${repeat(keys, it => it.key, it => html`<tr><td class="cut">${it.key}</td><td class="cut"><code>${it.text}</code></td><td class="dim wide">${lifetime(it)}</td>
-            <td class="num dim wide">${exact(it.revision)}</td><td class="actions">${Number.isInteger(it.value) ? html`<button class="plain link" @click=${() => openForm(add(it))}>Add…</button> ` : nothing}<button class="plain link" @click=${() => openForm(put(it))}>Change…</button> <button class="plain link" @click=${() => openForm(remove(it))}>Delete…</button></td></tr>`)}</tbody></table>` : nothing}`;
+      return html`<section class="answer">
+          <div class="acts"><button @click=${() => openForm(put())}>Set a key…</button></div>
+          <h1>
+            ${data ? `${data.next ? 'More than ' : ''}${count(keys.length, 'key')}${prefix ? ` with “${prefix}”` : ''}` : 'Keys'}
+          </h1>
+          <p>
+            ${
+              error?.message ??
+              (data
+                ? `${
+                    keys.length
+                      ? `Revision ${exact(data.revision)}.`
+                      : 'Programs use keys for settings, counters, locks and elections.'
+                  }${size()}`
+                : 'Loading…')
+            }
+          </p>
+        </section>
+        <label class="filter"
+          ><span class="hidden">Beginning of the key</span
+          ><input
+            data-filter
+            type="search"
+            placeholder="Beginning of the key"
+            .value=${prefix}
+            spellcheck="false"
+            @input=${(/** @type {any} */ event) => {
+              prefix = event.target.value;
+              app.update();
+              list.refresh();
+            }}
+        /></label>
+        ${
+          keys.length
+            ? html`<table>
+                <thead>
+                  <tr>
+                    <th>Key</th>
+                    <th>Value</th>
+                    <th class="wide">Lifetime</th>
+                    <th class="num wide">Revision</th>
+                    <th><span class="hidden">Actions</span></th>
+                  </tr>
+                </thead>
+                <tbody>
+                  ${repeat(
+                    keys,
+                    it => it.key,
+                    it =>
+                      html`<tr>
+                        <td class="cut">${it.key}</td>
+                        <td class="cut"><code>${it.text}</code></td>
+                        <td class="dim wide">${lifetime(it)}</td>
+                        <td class="num dim wide">${exact(it.revision)}</td>
+                        <td class="actions">
+                          ${
+                            Number.isInteger(it.value)
+                              ? html`<button class="plain link" @click=${() => openForm(add(it))}>Add…</button> `
+                              : nothing
+                          }<button class="plain link" @click=${() => openForm(put(it))}>Change…</button>
+                          <button class="plain link" @click=${() => openForm(remove(it))}>Delete…</button>
+                        </td>
+                      </tr>`,
+                  )}
+                </tbody>
+              </table>`
+            : nothing
+        }`;
     },
   };
 }

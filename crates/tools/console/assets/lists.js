@@ -33,22 +33,34 @@ function fitTables() {
   for (const table of tables) table.style.removeProperty('--cut');
   // All tables are measured before any is changed, which needs only one layout.
   const limits = tables.map(table => {
-    const parent = /** @type {HTMLElement} */ (table.parentElement), style = getComputedStyle(parent);
+    const parent = /** @type {HTMLElement} */ (table.parentElement);
+    const style = getComputedStyle(parent);
     // In a grid, the table has the first column.
-    const room = parseFloat(style.gridTemplateColumns) || parent.clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
+    const room =
+      parseFloat(style.gridTemplateColumns) ||
+      parent.clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
     const excess = table.offsetWidth - room;
     if (excess < 1) return null;
-    const cells = /** @type {HTMLTableCellElement[]} */ ([...table.querySelectorAll('.cut')]).filter(cell => cell.offsetWidth);
+    const cells = /** @type {HTMLTableCellElement[]} */ ([...table.querySelectorAll('.cut')]).filter(
+      cell => cell.offsetWidth,
+    );
     // A cell that spans columns counts only if no other begins at the same place.
     cells.sort((a, b) => b.colSpan - a.colSpan);
     return widthLimit([...new Map(cells.map(cell => [cell.offsetLeft, cell.offsetWidth])).values()], excess + 1);
   });
-  tables.forEach((table, i) => { if (limits[i] != null) table.style.setProperty('--cut', `${limits[i]}px`); });
+  tables.forEach((table, i) => {
+    if (limits[i] != null) table.style.setProperty('--cut', `${limits[i]}px`);
+  });
 }
 
 /** Fits all tables after each change of the page or the window, before the browser draws them. */
 export function keepTablesFitted() {
-  new MutationObserver(fitTables).observe(document.body, { subtree: true, childList: true, characterData: true, attributeFilter: ['open'] });
+  new MutationObserver(fitTables).observe(document.body, {
+    subtree: true,
+    childList: true,
+    characterData: true,
+    attributeFilter: ['open'],
+  });
   addEventListener('resize', fitTables);
 }
 
@@ -60,7 +72,8 @@ export function keepTablesFitted() {
  * @property {string} url
  * @property {string} dmq
  * @property {string} noun
- * @property {{name: string, sort: string, number?: boolean, wide?: boolean, isTrend?: boolean}[]} columns The first one sorts upwards.
+ * @property {{name: string, sort: string, number?: boolean, wide?: boolean, isTrend?: boolean}[]} columns The first
+ * one sorts upwards.
  * @property {string} sort The column that is sorted first.
  * @property {(row: Row) => unknown} key
  * @property {(row: Row) => import('./view.js').Template} row
@@ -74,16 +87,24 @@ export function keepTablesFitted() {
 
 /** @template Row @param {List<Row>} list @returns {import('./state.js').Page} */
 export function listPage(list) {
-  let filter = '', sort = list.sort, descending = sort !== 'name', offset = 0, internal = false;
+  let filter = '';
+  let sort = list.sort;
+  let descending = sort !== 'name';
+  let offset = 0;
+  let internal = false;
   /** @type {Row[]} */ let shown = [];
-  const url = () => `${list.url}${query({ filter, sort, descending, offset, limit: ROWS, ...(internal && { internal }) })}`;
+  const url = () =>
+    `${list.url}${query({ filter, sort, descending, offset, limit: ROWS, ...(internal && { internal }) })}`;
   const rows = resource(async () => {
     const { rows, total } = await call(url());
     shown = steady(shown, rows, list.key);
     globalThis.requestAnimationFrame?.(() => setTimeout(() => list.loadDetails?.(shown.slice(0, TRENDS_MAX))));
     return { total };
   });
-  const change = () => { app.update(); rows.refresh(); };
+  const change = () => {
+    app.update();
+    rows.refresh();
+  };
   const sortBy = (/** @type {string} */ column) => {
     descending = column === sort ? !descending : column !== 'name';
     sort = column;
@@ -92,30 +113,125 @@ export function listPage(list) {
   };
   const internalSwitch = () => {
     const number = app.overview && list.internal?.(app.overview);
-    return number ? html`<label class="dim"><input type="checkbox" .checked=${internal} @change=${() => { internal = !internal; offset = 0; change(); }}> Show ${count(number, `internal ${list.noun}`)}</label>` : nothing;
+    return number
+      ? html`<label class="dim"
+          ><input
+            type="checkbox"
+            .checked=${internal}
+            @change=${() => {
+              internal = !internal;
+              offset = 0;
+              change();
+            }}
+          />
+          Show ${count(number, `internal ${list.noun}`)}</label
+        >`
+      : nothing;
   };
-  const head = (/** @type {any} */ column) => column.isTrend ? html`<th class="trend wide"><span class="hidden">${column.name}</span></th>` : html`<th class=${`${column.number ? 'num' : ''} ${column.wide ? 'wide' : ''}`}
-    aria-sort=${column.sort === sort ? (descending ? 'descending' : 'ascending') : nothing}>${column.sort
-      ? html`<button class="plain" @click=${() => sortBy(column.sort)}>${column.name}${column.sort === sort ? (descending ? ' ↓' : ' ↑') : ''}</button>` : column.name}</th>`;
+  const head = (/** @type {any} */ column) =>
+    column.isTrend
+      ? html`<th class="trend wide"><span class="hidden">${column.name}</span></th>`
+      : html`<th
+          class=${`${column.number ? 'num' : ''} ${column.wide ? 'wide' : ''}`}
+          aria-sort=${column.sort === sort ? (descending ? 'descending' : 'ascending') : nothing}
+        >
+          ${
+            column.sort
+              ? html`<button class="plain" @click=${() => sortBy(column.sort)}>
+                  ${column.name}${column.sort === sort ? (descending ? ' ↓' : ' ↑') : ''}
+                </button>`
+              : column.name
+          }
+        </th>`;
   return {
-    title: list.title, section: list.section, interval: 2000, loads: 'first', refresh: () => rows.refresh(),
+    title: list.title,
+    section: list.section,
+    interval: 2000,
+    loads: 'first',
+    refresh: () => rows.refresh(),
     command: () => read(url(), internal ? `${list.dmq} --all` : list.dmq),
     view() {
       const total = rows.data?.total ?? 0;
-      return html`<section class="answer"><div class="acts">${list.buttons?.() ?? nothing}</div><h1>${app.overview ? list.headline(app.overview) : list.title}</h1>
-          <p>${rows.data ? count(total, list.noun) : 'Loading…'}${filter ? ` with “${filter}”` : ''}${rows.data ? '. ' : ''}${rows.data && app.overview ? list.note?.(app.overview) : nothing}</p></section>
-        <div class="filters"><label class="filter"><span class="hidden">Filter by name</span><input data-filter type="search" placeholder="Filter by name" .value=${filter} spellcheck="false"
-          @input=${(/** @type {Event} */ event) => { filter = /** @type {HTMLInputElement} */ (event.target).value; offset = 0; change(); }}></label>${internalSwitch()}</div>
+      return html`<section class="answer">
+          <div class="acts">${list.buttons?.() ?? nothing}</div>
+          <h1>${app.overview ? list.headline(app.overview) : list.title}</h1>
+          <p>
+            ${rows.data ? count(total, list.noun) : 'Loading…'}${filter ? ` with “${filter}”` : ''}${rows.data ? '. ' : ''}${
+              rows.data && app.overview ? list.note?.(app.overview) : nothing
+            }
+          </p>
+        </section>
+        <div class="filters">
+          <label class="filter"
+            ><span class="hidden">Filter by name</span
+            ><input
+              data-filter
+              type="search"
+              placeholder="Filter by name"
+              .value=${filter}
+              spellcheck="false"
+              @input=${(/** @type {Event} */ event) => {
+                filter = /** @type {HTMLInputElement} */ (event.target).value;
+                offset = 0;
+                change();
+              }} /></label
+          >${internalSwitch()}
+        </div>
         ${rows.error ? html`<p class="t-bad" role="alert">${rows.error.message}</p>` : nothing}
-        ${total ? html`<table class="list"><thead><tr>${list.columns.map(head)}</tr></thead><tbody>${repeat(shown, list.key, list.row)}</tbody></table>`
-          : rows.data && !filter ? list.empty() : nothing}
-        ${total > ROWS ? html`<p class="pager"><button ?disabled=${!offset} @click=${() => { offset = Math.max(0, offset - ROWS); change(); }}>Previous</button>
-          ${exact(offset + 1)} to ${exact(Math.min(total, offset + ROWS))} of ${exact(total)}
-          <button ?disabled=${offset + ROWS >= total} @click=${() => { offset += ROWS; change(); }}>Next</button></p>` : nothing}`;
+        ${
+          total
+            ? html`<table class="list">
+                <thead>
+                  <tr>
+                    ${list.columns.map(head)}
+                  </tr>
+                </thead>
+                <tbody>
+                  ${repeat(shown, list.key, list.row)}
+                </tbody>
+              </table>`
+            : rows.data && !filter
+              ? list.empty()
+              : nothing
+        }
+        ${
+          total > ROWS
+            ? html`<p class="pager">
+                <button
+                  ?disabled=${!offset}
+                  @click=${() => {
+                    offset = Math.max(0, offset - ROWS);
+                    change();
+                  }}
+                >
+                  Previous
+                </button>
+                ${exact(offset + 1)} to ${exact(Math.min(total, offset + ROWS))} of ${exact(total)}
+                <button
+                  ?disabled=${offset + ROWS >= total}
+                  @click=${() => {
+                    offset += ROWS;
+                    change();
+                  }}
+                >
+                  Next
+                </button>
+              </p>`
+            : nothing
+        }`;
     },
   };
 }
 
 /** The input that filters a list. @param {string} filter @param {(text: string) => void} set */
-export const filterInput = (filter, set) => html`<label class="filter"><span class="hidden">Filter by name</span><input data-filter type="search" placeholder="Filter by name" .value=${filter} spellcheck="false"
-  @input=${(/** @type {Event} */ event) => set(/** @type {HTMLInputElement} */ (event.target).value)}></label>`;
+export const filterInput = (filter, set) =>
+  html`<label class="filter"
+    ><span class="hidden">Filter by name</span
+    ><input
+      data-filter
+      type="search"
+      placeholder="Filter by name"
+      .value=${filter}
+      spellcheck="false"
+      @input=${(/** @type {Event} */ event) => set(/** @type {HTMLInputElement} */ (event.target).value)}
+  /></label>`;

@@ -12,19 +12,20 @@ export const OUTDATED_MS = 4000;
 export function follow(receive) {
   const channel = new BroadcastChannel(CHANNEL);
   channel.onmessage = event => receive(event.data);
-  const read = () => new Promise(() => {
-    const source = new EventSource('/api/v1/live');
-    source.addEventListener('overview', event => {
-      const overview = JSON.parse(/** @type {MessageEvent} */ (event).data);
-      channel.postMessage(overview);
-      receive(overview);
+  const read = () =>
+    new Promise(() => {
+      const source = new EventSource('/api/v1/live');
+      source.addEventListener('overview', event => {
+        const overview = JSON.parse(/** @type {MessageEvent} */ (event).data);
+        channel.postMessage(overview);
+        receive(overview);
+      });
+      // A browser gives up after an error response, for example before the login.
+      source.onerror = () => {
+        if (source.readyState !== EventSource.CLOSED) return;
+        setTimeout(() => reopen(source), 2000);
+      };
     });
-    // A browser gives up after an error response, for example before the login.
-    source.onerror = () => {
-      if (source.readyState !== EventSource.CLOSED) return;
-      setTimeout(() => reopen(source), 2000);
-    };
-  });
   /** @param {EventSource} closed */
   const reopen = closed => {
     closed.close();

@@ -4,7 +4,8 @@ import { html, nothing } from './view.js';
 import { call } from './api.js';
 import { app } from './state.js';
 
-let error = '', isRunning = false;
+let error = '';
+let isRunning = false;
 
 /** @param {SubmitEvent} event */
 async function submit(event) {
@@ -23,11 +24,26 @@ async function submit(event) {
   app.update();
 }
 
-export const loginView = () => html`<main class="login" id="main"><form class="panel" @submit=${submit}><h1>Log in</h1>
-  <p class="dim">Use your user name with your password or an API token.</p>
-  <label><span>User</span><input name="user" autocomplete="username" required autocapitalize="none" spellcheck="false"></label>
-  <label><span>Password or API token</span><input name="password" type="password" autocomplete="current-password" required></label>
-  ${error ? html`<p class="t-bad" role="alert">${error}</p>` : nothing}
-  <button class="main" ?disabled=${isRunning}>Log in</button>
-  <details><summary>No user yet?</summary><p class="dim">The administrator of the cluster creates one:</p><pre class="command">dmq user add ann
-dmq allow ann admin</pre></details></form></main>`;
+export const loginView = () =>
+  html`<main class="login" id="main">
+    <form class="panel" @submit=${submit}>
+      <h1>Log in</h1>
+      <p class="dim">Use your user name with your password or an API token.</p>
+      <label
+        ><span>User</span><input name="user" autocomplete="username" required autocapitalize="none" spellcheck="false"
+      /></label>
+      <label
+        ><span>Password or API token</span
+        ><input name="password" type="password" autocomplete="current-password" required
+      /></label>
+      ${error ? html`<p class="t-bad" role="alert">${error}</p>` : nothing}
+      <button class="main" ?disabled=${isRunning}>Log in</button>
+      <details>
+        <summary>No user yet?</summary>
+        <p class="dim">The administrator of the cluster creates one:</p>
+        <pre class="command">
+dmq user add ann
+dmq allow ann admin</pre>
+      </details>
+    </form>
+  </main>`;

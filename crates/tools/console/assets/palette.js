@@ -14,7 +14,8 @@ import { allPages } from './sections.js';
 import { setPassword } from './users.js';
 
 /** The limits of the results: all of them, and those of one kind. */
-const RESULTS_MAX = 40, OF_KIND_MAX = 10;
+const RESULTS_MAX = 40;
+const OF_KIND_MAX = 10;
 
 /** @typedef {{name: string, kind: string, path?: string, action?: () => import('./state.js').Action}} Entry */
 
@@ -50,20 +51,30 @@ export function subjectOf(text) {
 const keyOf = (/** @type {Entry} */ { kind, name }) => `${kind}\n${name}`;
 
 /**
- * Selects the entries whose name and kind contain all words. An equal name comes first, then one with the same beginning.
+ * Selects the entries whose name and kind contain all words. An equal name comes first, then one with the same
+ * beginning.
  * @param {Entry[]} all @param {string} text In lower case. @returns {Entry[]}
  */
 export function bestMatches(all, text) {
-  const words = text.split(/\s+/), keys = new Set(), ofKind = new Map();
-  const rank = (/** @type {string} */ name) => (name === text ? 0 : name.startsWith(text) ? 1 : name.includes(text) ? 2 : 3);
+  const words = text.split(/\s+/);
+  const keys = new Set();
+  const ofKind = new Map();
+  const rank = (/** @type {string} */ name) =>
+    name === text ? 0 : name.startsWith(text) ? 1 : name.includes(text) ? 2 : 3;
   const matching = all.filter(entry => words.every(word => keyOf(entry).toLowerCase().includes(word)));
-  return matching.map(entry => ({ entry, rank: rank(entry.name.toLowerCase()) })).sort((a, b) => a.rank - b.rank).map(it => it.entry).filter(entry => {
-    const [kind] = entry.kind.split(' of '), number = ofKind.get(kind) ?? 0;
-    if (keys.has(keyOf(entry)) || number >= OF_KIND_MAX) return false;
-    keys.add(keyOf(entry));
-    ofKind.set(kind, number + 1);
-    return true;
-  }).slice(0, RESULTS_MAX);
+  return matching
+    .map(entry => ({ entry, rank: rank(entry.name.toLowerCase()) }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(it => it.entry)
+    .filter(entry => {
+      const [kind] = entry.kind.split(' of ');
+      const number = ofKind.get(kind) ?? 0;
+      if (keys.has(keyOf(entry)) || number >= OF_KIND_MAX) return false;
+      keys.add(keyOf(entry));
+      ofKind.set(kind, number + 1);
+      return true;
+    })
+    .slice(0, RESULTS_MAX);
 }
 
 /** @type {Entry[]} */ let entries = [];
@@ -73,7 +84,11 @@ let text = '';
 /** The number of searches that wait for responses. */
 let pending = 0;
 
-const selected = () => Math.max(0, entries.findIndex(entry => keyOf(entry) === chosen));
+const selected = () =>
+  Math.max(
+    0,
+    entries.findIndex(entry => keyOf(entry) === chosen),
+  );
 
 /** @type {HTMLDialogElement | undefined} */ let dialog;
 
@@ -89,7 +104,10 @@ export function openPalette() {
   if (!dialog.open) track(loadNames(show));
   if (!dialog.open) dialog.showModal();
   const input = dialog.querySelector('input');
-  if (input) { input.value = ''; input.focus(); }
+  if (input) {
+    input.value = '';
+    input.focus();
+  }
 }
 
 /** @param {Promise<unknown>} requests */
@@ -110,8 +128,11 @@ function search(input) {
 }
 
 function show() {
-  const whole = text.toLowerCase(), subject = subjectOf(whole), at = parseMoment(subject, app.overview?.time ?? Date.now());
-  const all = [...knownNames(), ...commands()], literal = whole ? bestMatches(all, whole) : commands();
+  const whole = text.toLowerCase();
+  const subject = subjectOf(whole);
+  const at = parseMoment(subject, app.overview?.time ?? Date.now());
+  const all = [...knownNames(), ...commands()];
+  const literal = whole ? bestMatches(all, whole) : commands();
   entries = literal.length || subject === whole ? literal : bestMatches(all, subject);
   if (at) entries.push({ name: `What happened at ${moment(at)}?`, kind: 'timeline', path: `/timeline?at=${at}` });
   draw();
@@ -142,18 +163,47 @@ function press(event) {
 
 /** Names the sources that the results lack. */
 function gaps() {
-  const labels = (/** @type {boolean} */ refused) => [...new Set(failedSources().filter(it => isRefused(it.error) === refused).map(it => it.label))].join(', ');
+  const labels = (/** @type {boolean} */ refused) =>
+    [
+      ...new Set(
+        failedSources()
+          .filter(it => isRefused(it.error) === refused)
+          .map(it => it.label),
+      ),
+    ].join(', ');
   return html`${labels(true) ? html`<p class="faint note">You lack the permission to search ${labels(true)}.</p>` : nothing}
-    ${labels(false) ? html`<p class="faint note">The search has failed for ${labels(false)}.</p>` : nothing}`;
+  ${labels(false) ? html`<p class="faint note">The search has failed for ${labels(false)}.</p>` : nothing}`;
 }
 
 function draw() {
   if (!dialog) return;
   const current = selected();
-  render(html`<input role="combobox" aria-expanded="true" aria-controls="found" aria-label="Search" placeholder="Any name, page, action or time"
-      aria-activedescendant=${entries.length ? `found-${current}` : nothing} autocomplete="off" spellcheck="false"
-      @input=${(/** @type {InputEvent} */ event) => search(/** @type {HTMLInputElement} */ (event.target).value)} @keydown=${press}>
-    <ul id="found" role="listbox" aria-label="Results" aria-busy=${String(pending > 0)}>${entries.map((entry, i) => html`<li id=${`found-${i}`} role="option" aria-selected=${String(i === current)}
-      @click=${() => run(entry)}>${entry.name}<span>${entry.kind}</span></li>`)}</ul>
-    ${entries.length ? nothing : html`<p class="dim" role="status">${pending ? 'Searching…' : 'Nothing has this name.'}</p>`}${text ? gaps() : nothing}`, dialog);
+  render(
+    html`<input
+        role="combobox"
+        aria-expanded="true"
+        aria-controls="found"
+        aria-label="Search"
+        placeholder="Any name, page, action or time"
+        aria-activedescendant=${entries.length ? `found-${current}` : nothing}
+        autocomplete="off"
+        spellcheck="false"
+        @input=${(/** @type {InputEvent} */ event) => search(/** @type {HTMLInputElement} */ (event.target).value)}
+        @keydown=${press}
+      />
+      <ul id="found" role="listbox" aria-label="Results" aria-busy=${String(pending > 0)}>
+        ${entries.map(
+          (entry, i) =>
+            html`<li id=${`found-${i}`} role="option" aria-selected=${String(i === current)} @click=${() => run(entry)}>
+              ${entry.name}<span>${entry.kind}</span>
+            </li>`,
+        )}
+      </ul>
+      ${
+        entries.length
+          ? nothing
+          : html`<p class="dim" role="status">${pending ? 'Searching…' : 'Nothing has this name.'}</p>`
+      }${text ? gaps() : nothing}`,
+    dialog,
+  );
 }

@@ -20,11 +20,29 @@ function problemPath({ kind, subject }) {
 const sentence = text => `${/^(broker|metadata node|the|there) /.test(text) ? capital(text) : text}.`;
 
 /** Each problem with its next command. A command that solves several problems appears once. @param {any[]} problems */
-export const problemList = problems => (problems.length ? html`<ul class="problems">${repeat(problems, (problem, i) => `${problem.kind} ${problem.subject} ${i}`, (problem, i) => {
-  const [next] = problem.next, isGroup = problem.kind.startsWith('GROUP_');
-  return html`<li>${mark(problem.severity === 'ERROR' ? 'bad' : 'warn')}<div><p>${sentence(problem.text)} <a class="link" href=${problemPath(problem)}>${isGroup ? 'Why?' : 'Details'}</a></p>
-    ${next && !isGroup && next !== problems[i - 1]?.next[0] ? html`<code class="next">${next}</code>` : nothing}</div></li>`;
-})}</ul>` : nothing);
+export const problemList = problems =>
+  problems.length
+    ? html`<ul class="problems">
+        ${repeat(
+          problems,
+          (problem, i) => `${problem.kind} ${problem.subject} ${i}`,
+          (problem, i) => {
+            const [next] = problem.next;
+            const isGroup = problem.kind.startsWith('GROUP_');
+            return html`<li>
+              ${mark(problem.severity === 'ERROR' ? 'bad' : 'warn')}
+              <div>
+                <p>
+                  ${sentence(problem.text)}
+                  <a class="link" href=${problemPath(problem)}>${isGroup ? 'Why?' : 'Details'}</a>
+                </p>
+                ${next && !isGroup && next !== problems[i - 1]?.next[0] ? html`<code class="next">${next}</code>` : nothing}
+              </div>
+            </li>`;
+          },
+        )}
+      </ul>`
+    : nothing;
 
 /** Whether a process can be stopped now, with the reason. @param {string} process Such as `broker 102`. */
 export const stopOf = process => app.overview?.stops.find((/** @type {any} */ it) => it.process === process);
@@ -32,5 +50,7 @@ export const stopOf = process => app.overview?.stops.find((/** @type {any} */ it
 /** The same as a cell of a table. @param {string} process */
 export function stopCell(process) {
   const check = stopOf(process);
-  return html`<td class=${check?.canStop === false ? 'num t-warn' : 'num dim'} title=${check?.reason ?? nothing}>${check ? (check.canStop ? 'yes' : 'no') : '–'}</td>`;
+  return html`<td class=${check?.canStop === false ? 'num t-warn' : 'num dim'} title=${check?.reason ?? nothing}>
+    ${check ? (check.canStop ? 'yes' : 'no') : '–'}
+  </td>`;
 }

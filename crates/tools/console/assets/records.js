@@ -25,10 +25,16 @@ const COLORED_MAX = 5000;
 const GROUPS_ASKED_MAX = 10;
 
 /** @typedef {import('./decoding.js').RecordSchema} RecordSchema */
-/** @typedef {{partition: number, offset: number, timestamp: number, key: any, value: any, keySchema?: RecordSchema, valueSchema?: RecordSchema, headers?: {key: string, value: any}[]}} Row */
+/**
+ * @typedef {{partition: number, offset: number, timestamp: number, key: any, value: any, keySchema?: RecordSchema,
+ * valueSchema?: RecordSchema, headers?: {key: string, value: any}[]}} Row
+ */
 const idOf = (/** @type {Row} */ row) => `${row.partition}:${row.offset}`;
 
-/** @typedef {{key: import('./decoding.js').Shown | null, value: import('./decoding.js').Shown | null, text: unknown}} Content */
+/**
+ * @typedef {{key: import('./decoding.js').Shown | null, value: import('./decoding.js').Shown | null, text: unknown}}
+ * Content
+ */
 /** The decoded records of the panel, which is drawn twice per second. @type {WeakMap<Row, Content>} */
 const contents = new WeakMap();
 /** @param {Row} row @returns {Content} */
@@ -46,15 +52,21 @@ function contentOf(row) {
 const sizeOf = value => (!value ? bytes(0) : value.size === undefined ? '' : bytes(value.size));
 
 /** The headers that the produce form can show: those with one line of text. @param {Row} row */
-const headerLines = row => (row.headers ?? []).flatMap(header => {
-  const value = shown(header.value);
-  return value?.isPlain && !/[\r\n]/.test(header.key + value.text) && !/=|: /.test(header.key) ? [`${header.key}=${value.text}`] : [];
-}).join('\n');
+const headerLines = row =>
+  (row.headers ?? [])
+    .flatMap(header => {
+      const value = shown(header.value);
+      return value?.isPlain && !/[\r\n]/.test(header.key + value.text) && !/=|: /.test(header.key)
+        ? [`${header.key}=${value.text}`]
+        : [];
+    })
+    .join('\n');
 
 /** JSON with line breaks. Numbers keep their text, such as `12.50`. @param {string} text */
 export function pretty(text) {
   if (text.length > TEXT_MAX || !/^\s*[[{]/.test(text)) return text;
-  let out = '', depth = 0;
+  let out = '';
+  let depth = 0;
   for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
     if (token === '}' || token === ']') {
       depth--;
@@ -72,39 +84,71 @@ export function pretty(text) {
 export function colored(text) {
   if (text.length > COLORED_MAX || !/^[[{]/.test(text)) return text;
   const parts = text.split(/("(?:[^"\\]|\\.)*")/);
-  return parts.map((part, i) => (i % 2 ? html`<span class=${parts[i + 1].startsWith(':') ? 'faint' : 'string'}>${part}</span>` : part));
+  return parts.map((part, i) =>
+    i % 2 ? html`<span class=${parts[i + 1].startsWith(':') ? 'faint' : 'string'}>${part}</span>` : part,
+  );
 }
 
-/** A client that has written records. @param {{clientId: string, host: string, user: string, software?: string}} producer */
+/**
+ * A client that has written records.
+ * @param {{clientId: string, host: string, user: string, software?: string}} producer
+ */
 export function client({ clientId, host, user, software }) {
-  const named = user === 'User:ANONYMOUS' ? '' : user, gateway = /^dmq-broker-(\d+)-gateway$/.exec(clientId)?.[1];
-  return html`<code>${clientId || 'A client without an id'}</code> at ${[host, named, gateway ? `the REST API of broker ${gateway}` : software].filter(Boolean).join(', ')}`;
+  const named = user === 'User:ANONYMOUS' ? '' : user;
+  const gateway = /^dmq-broker-(\d+)-gateway$/.exec(clientId)?.[1];
+  return html`<code>${clientId || 'A client without an id'}</code> at
+    ${[host, named, gateway ? `the REST API of broker ${gateway}` : software].filter(Boolean).join(', ')}`;
 }
 
 /** The steps from the arrival of a record until it was committed. @param {any} trace */
 function journey({ brokerId, receivedAt, confirmedBy = [], committedAfterUs }) {
-  const step = (/** @type {unknown} */ text, /** @type {string} */ time) => html`<li>${mark('ok')}<span>${text}</span><span class="right num dim">${time}</span></li>`;
-  return html`<h3>Replication</h3><ol class="journey" title=${utc(receivedAt)}>${step(`Received by broker ${brokerId}`, exactTime(receivedAt))}
-    ${confirmedBy.map((/** @type {any} */ it) => step(`Confirmed by ${it.brokerId === brokerId ? 'leader' : 'follower'} ${it.brokerId}`, `+${duration(it.afterUs / 1000)}`))}
-    ${committedAfterUs == null ? nothing : step(html`<b>Committed</b>`, `+${duration(committedAfterUs / 1000)}`)}</ol>`;
+  const step = (/** @type {unknown} */ text, /** @type {string} */ time) =>
+    html`<li>${mark('ok')}<span>${text}</span><span class="right num dim">${time}</span></li>`;
+  return html`<h3>Replication</h3>
+    <ol class="journey" title=${utc(receivedAt)}>
+      ${step(`Received by broker ${brokerId}`, exactTime(receivedAt))}
+      ${confirmedBy.map((/** @type {any} */ it) =>
+        step(
+          `Confirmed by ${it.brokerId === brokerId ? 'leader' : 'follower'} ${it.brokerId}`,
+          `+${duration(it.afterUs / 1000)}`,
+        ),
+      )}
+      ${committedAfterUs == null ? nothing : step(html`<b>Committed</b>`, `+${duration(committedAfterUs / 1000)}`)}
+    </ol>`;
 }
 
 /** @param {string} topic @param {URLSearchParams} search */
 export function records(topic, search) {
-  let partition = search.get('partition') ?? '', from = search.get('from') ?? 'newest', place = search.get('offset') ?? '';
+  let partition = search.get('partition') ?? '';
+  let from = search.get('from') ?? 'newest';
+  let place = search.get('offset') ?? '';
   let selected = search.has('offset') && partition !== '' ? `${partition}:${place}` : '';
   if (selected) from = 'offset';
-  let partitions = 1, isRaw = search.has('raw');
+  let partitions = 1;
+  let isRaw = search.has('raw');
   const format = () => (isRaw ? 'base64' : 'decoded');
   /** @type {EventSource | null} */ let source = null;
   /** @type {Row[]} */ let rows = [];
 
-  const readFrom = (/** @type {number} */ id, /** @type {string | number} */ offset, /** @type {number} */ maxRecords, wanted = format()) =>
-    call(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset: String(offset), maxRecords, format: wanted }), { parse: parseRecords });
-  /** Reads the newest records. A response has at most 1 MiB, so it may end before the last one. @param {number} id @param {number} number */
+  const readFrom = (
+    /** @type {number} */ id,
+    /** @type {string | number} */ offset,
+    /** @type {number} */ maxRecords,
+    wanted = format(),
+  ) =>
+    call(
+      path`/api/v1/topics/${topic}/partitions/${id}/records` +
+        query({ offset: String(offset), maxRecords, format: wanted }),
+      { parse: parseRecords },
+    );
+  /**
+   * Reads the newest records. A response has at most 1 MiB, so it may end before the last one.
+   * @param {number} id
+   * @param {number} number
+   */
   const readNewest = async (id, number) => {
     const { logStartOffset, highWatermark } = await readFrom(id, 'latest', 1);
-    for (;; number = Math.ceil(number / 4)) {
+    for (; ; number = Math.ceil(number / 4)) {
       const page = await readFrom(id, Math.max(logStartOffset, highWatermark - number), number);
       if (page.nextOffset >= highWatermark || number === 1) return page;
     }
@@ -114,7 +158,9 @@ export function records(topic, search) {
   const found = resource(async () => {
     const ids = partition === '' ? Array.from({ length: partitions }, (_, i) => i) : [Number(partition)];
     const each = Math.ceil(ROWS / ids.length);
-    const pages = await Promise.allSettled(ids.map(id => (from === 'newest' ? readNewest(id, each) : readFrom(id, position(), each))));
+    const pages = await Promise.allSettled(
+      ids.map(id => (from === 'newest' ? readNewest(id, each) : readFrom(id, position(), each))),
+    );
     const failed = pages.filter(page => page.status === 'rejected');
     if (failed.length === pages.length && failed[0]) throw failed[0].reason;
     const all = newestFirst(pages.flatMap(page => (page.status === 'fulfilled' ? page.value.records : [])));
@@ -124,9 +170,17 @@ export function records(topic, search) {
     return { missing: ids.filter((_, i) => pages[i].status === 'rejected') };
   });
 
-  /** @type {{abort: AbortController, progress: import('./search.js').Progress | null, error: string} | null} */ let running = null;
-  let key = '', text = '', hasEncodedKeys = false;
-  const stop = () => { source?.close(); source = null; running?.abort.abort(); running = null; };
+  /** @type {{abort: AbortController, progress: import('./search.js').Progress | null, error: string} | null} */ let running =
+    null;
+  let key = '';
+  let text = '';
+  let hasEncodedKeys = false;
+  const stop = () => {
+    source?.close();
+    source = null;
+    running?.abort.abort();
+    running = null;
+  };
   const everywhere = () => (partition === '' ? Array.from({ length: partitions }, (_, id) => id) : [Number(partition)]);
   /** Searches for the key where producers write it, or in the given partitions. @param {number[]} [places] */
   const find = async places => {
@@ -135,10 +189,16 @@ export function records(topic, search) {
     hasEncodedKeys ||= rows.some(row => row.keySchema);
     rows = [];
     selected = '';
-    if (!key && !text) { app.update(); return found.refresh(); }
+    if (!key && !text) {
+      app.update();
+      return found.refresh();
+    }
     const current = { abort: new AbortController(), progress: /** @type {any} */ (null), error: '' };
     running = current;
-    const byKey = key && partition === '' && !hasEncodedKeys ? [partitionOfKey(new TextEncoder().encode(key), partitions)] : everywhere();
+    const byKey =
+      key && partition === '' && !hasEncodedKeys
+        ? [partitionOfKey(new TextEncoder().encode(key), partitions)]
+        : everywhere();
     const report = (/** @type {import('./search.js').Progress} */ progress) => {
       if (running !== current) return;
       current.progress = progress;
@@ -146,7 +206,15 @@ export function records(topic, search) {
       app.update();
     };
     try {
-      await searchTopic({ topic, partitions: places ?? byKey, key, text, format: format(), signal: current.abort.signal, report });
+      await searchTopic({
+        topic,
+        partitions: places ?? byKey,
+        key,
+        text,
+        format: format(),
+        signal: current.abort.signal,
+        report,
+      });
     } catch (failure) {
       if (!current.abort.signal.aborted) current.error = failure instanceof Error ? failure.message : String(failure);
     }
@@ -155,12 +223,36 @@ export function records(topic, search) {
   };
   const status = () => {
     if (!running) return nothing;
-    const { progress, abort, error } = running, isDone = abort.signal.aborted;
-    const places = progress?.partitions ?? [], hasOthers = partition === '' && places.length < partitions;
-    return html`<p class="dim" role="status">${error ? html`<span class="t-bad">${error}</span> ` : nothing}${progress
-        ? `Searched ${exact(progress.scanned)} of ${exact(progress.total)} offsets in ${places.length === 1 ? `partition ${places[0]}` : `${places.length} partitions`}, ${exact(progress.matches.length)} ${progress.matches.length === 1 ? 'match' : 'matches'}. ` : 'Searching… '}
-      ${isDone ? nothing : html`<button @click=${() => { abort.abort(); app.update(); }}>Stop</button>`}
-      ${isDone && key && hasOthers ? html`<button class="plain link" @click=${() => find(everywhere())}>Search all partitions</button>` : nothing}</p>`;
+    const { progress, abort, error } = running;
+    const isDone = abort.signal.aborted;
+    const places = progress?.partitions ?? [];
+    const hasOthers = partition === '' && places.length < partitions;
+    return html`<p class="dim" role="status">
+      ${error ? html`<span class="t-bad">${error}</span> ` : nothing}${
+        progress
+          ? `Searched ${exact(progress.scanned)} of ${exact(progress.total)} offsets in ` +
+            `${places.length === 1 ? `partition ${places[0]}` : `${places.length} partitions`}, ` +
+            `${exact(progress.matches.length)} ${progress.matches.length === 1 ? 'match' : 'matches'}. `
+          : 'Searching… '
+      }
+      ${
+        isDone
+          ? nothing
+          : html`<button
+              @click=${() => {
+                abort.abort();
+                app.update();
+              }}
+            >
+              Stop
+            </button>`
+      }
+      ${
+        isDone && key && hasOthers
+          ? html`<button class="plain link" @click=${() => find(everywhere())}>Search all partitions</button>`
+          : nothing
+      }
+    </p>`;
   };
   const follow = () => {
     const isFollowing = Boolean(source);
@@ -174,7 +266,13 @@ export function records(topic, search) {
     };
     app.update();
   };
-  const change = () => { stop(); rows = []; selected = ''; app.update(); if (from === 'newest' || from === 'earliest' || place) found.refresh(); };
+  const change = () => {
+    stop();
+    rows = [];
+    selected = '';
+    app.update();
+    if (from === 'newest' || from === 'earliest' || place) found.refresh();
+  };
   const switchFormat = () => {
     isRaw = !isRaw;
     if (running) return find(running.progress?.partitions);
@@ -183,7 +281,10 @@ export function records(topic, search) {
     found.refresh();
     if (isFollowing) follow();
   };
-  const choose = (/** @type {Row} */ row) => { selected = idOf(row) === selected ? '' : idOf(row); app.update(); };
+  const choose = (/** @type {Row} */ row) => {
+    selected = idOf(row) === selected ? '' : idOf(row);
+    app.update();
+  };
   /** The record in `trace`. */ let traced = '';
   const trace = resource(() => {
     const [id, offset] = traced.split(':');
@@ -201,10 +302,34 @@ export function records(topic, search) {
   const hasFewGroups = () => app.overview?.groups.total <= GROUPS_ASKED_MAX;
   const readerList = () => {
     const { data, error } = readers;
-    if (!data) return error ? html`<p class="t-bad">${error.message}</p>` : hasFewGroups() ? html`<p class="dim">Loading…</p>` : html`<p><button @click=${() => readers.refresh()}>Which groups have read it?</button></p>`;
-    return html`<ul class="readers">${data.found.map(({ groupId, missing }) => html`<li>${mark(missing === 0 ? 'ok' : 'off')}<a class="link" href=${path`/groups/${groupId}`}>${groupId}</a><span class="right dim">${
-      missing === 0 ? 'has read it' : missing == null ? 'no committed offset' : missing === 1 ? 'reads it next' : `${count(missing - 1, 'record')} before it`}</span></li>`)}</ul>
-      ${data.found.length ? nothing : html`<p class="dim">No group reads this partition.</p>`}${data.unknown > 0 ? html`<p class="dim">${count(data.unknown, 'other group')} not checked.</p>` : nothing}`;
+    if (!data)
+      return error
+        ? html`<p class="t-bad">${error.message}</p>`
+        : hasFewGroups()
+          ? html`<p class="dim">Loading…</p>`
+          : html`<p><button @click=${() => readers.refresh()}>Which groups have read it?</button></p>`;
+    return html`<ul class="readers">
+        ${data.found.map(
+          ({ groupId, missing }) =>
+            html`<li>
+              ${mark(missing === 0 ? 'ok' : 'off')}<a class="link" href=${path`/groups/${groupId}`}>${groupId}</a
+              ><span class="right dim"
+                >${
+                  missing === 0
+                    ? 'has read it'
+                    : missing == null
+                      ? 'no committed offset'
+                      : missing === 1
+                        ? 'reads it next'
+                        : `${count(missing - 1, 'record')} before it`
+                }</span
+              >
+            </li>`,
+        )}
+      </ul>
+      ${data.found.length ? nothing : html`<p class="dim">No group reads this partition.</p>`}${
+        data.unknown > 0 ? html`<p class="dim">${count(data.unknown, 'other group')} not checked.</p>` : nothing
+      }`;
   };
   const origin = (/** @type {Row} */ row) => {
     if (traced !== idOf(row)) {
@@ -213,7 +338,10 @@ export function records(topic, search) {
       trace.refresh();
       if (hasFewGroups()) readers.refresh();
     }
-    if (trace.error) return trace.error.code === 'TRACE_GONE' ? 'Unknown. A leader remembers the producers of its latest batches only.' : trace.error.message;
+    if (trace.error)
+      return trace.error.code === 'TRACE_GONE'
+        ? 'Unknown. A leader remembers the producers of its latest batches only.'
+        : trace.error.message;
     if (!trace.data) return 'Loading…';
     return client(trace.data.producer);
   };
@@ -223,37 +351,151 @@ export function records(topic, search) {
     if (event.target.checkValidity()) partition = event.target.value || (partitions > PARTITIONS_MAX ? '0' : '');
     change();
   };
-  const controls = () => html`<div class="panel bar">
-    <label>Partition ${partitions > PARTITIONS_MAX
-      ? html`<input type="number" min="0" max=${partitions - 1} .value=${partition} @change=${choosePartition}>`
-      : html`<select @change=${choosePartition}><option value="" ?selected=${partition === ''}>all</option>
-        ${Array.from({ length: partitions }, (_, id) => html`<option value=${id} ?selected=${partition === String(id)}>${id}</option>`)}</select>`}</label>
-    <label>From <select @change=${(/** @type {any} */ event) => { from = event.target.value; place = ''; change(); }}>${['newest', 'earliest', 'time', 'offset'].map(name =>
-      html`<option ?selected=${from === name}>${name}</option>`)}</select></label>
-    ${from === 'time' ? html`<label><span class="hidden">Time</span><input type="datetime-local" step="1" .value=${place} @change=${(/** @type {any} */ event) => { place = event.target.value; change(); }}></label>`
-      : from === 'offset' ? html`<label><span class="hidden">Offset</span><input type="number" min="0" .value=${place} @change=${(/** @type {any} */ event) => { place = event.target.value; change(); }}></label>` : nothing}
-    <form class="find-records" @submit=${(/** @type {Event} */ event) => { event.preventDefault(); find(); }}>
-      <input aria-label="Key" placeholder="Key" .value=${key} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { key = event.target.value; }}>
-      <input aria-label="Text in the value, or a condition" placeholder="Text, or value.total&gt;100" .value=${text} spellcheck="false" autocomplete="off" @input=${(/** @type {any} */ event) => { text = event.target.value; }}><button>Search</button></form>
-    <label class="dim" title="Do not decode records with their schemas"><input type="checkbox" .checked=${isRaw} @change=${switchFormat}> Raw bytes</label>
-    <button class="right" aria-pressed=${String(Boolean(source))} @click=${follow}>${source ? 'Stop' : 'Follow new records'}</button></div>`;
+  const controls = () =>
+    html`<div class="panel bar">
+      <label
+        >Partition
+        ${
+          partitions > PARTITIONS_MAX
+            ? html`<input type="number" min="0" max=${partitions - 1} .value=${partition} @change=${choosePartition} />`
+            : html`<select @change=${choosePartition}>
+                <option value="" ?selected=${partition === ''}>all</option>
+                ${Array.from(
+                  { length: partitions },
+                  (_, id) => html`<option value=${id} ?selected=${partition === String(id)}>${id}</option>`,
+                )}
+              </select>`
+        }</label
+      >
+      <label
+        >From
+        <select
+          @change=${(/** @type {any} */ event) => {
+            from = event.target.value;
+            place = '';
+            change();
+          }}
+        >
+          ${['newest', 'earliest', 'time', 'offset'].map(
+            name => html`<option ?selected=${from === name}>${name}</option>`,
+          )}
+        </select></label
+      >
+      ${
+        from === 'time'
+          ? html`<label
+              ><span class="hidden">Time</span
+              ><input
+                type="datetime-local"
+                step="1"
+                .value=${place}
+                @change=${(/** @type {any} */ event) => {
+                  place = event.target.value;
+                  change();
+                }}
+            /></label>`
+          : from === 'offset'
+            ? html`<label
+                ><span class="hidden">Offset</span
+                ><input
+                  type="number"
+                  min="0"
+                  .value=${place}
+                  @change=${(/** @type {any} */ event) => {
+                    place = event.target.value;
+                    change();
+                  }}
+              /></label>`
+            : nothing
+      }
+      <form
+        class="find-records"
+        @submit=${(/** @type {Event} */ event) => {
+          event.preventDefault();
+          find();
+        }}
+      >
+        <input
+          aria-label="Key"
+          placeholder="Key"
+          .value=${key}
+          spellcheck="false"
+          autocomplete="off"
+          @input=${(/** @type {any} */ event) => {
+            key = event.target.value;
+          }}
+        />
+        <input
+          aria-label="Text in the value, or a condition"
+          placeholder="Text, or value.total&gt;100"
+          .value=${text}
+          spellcheck="false"
+          autocomplete="off"
+          @input=${(/** @type {any} */ event) => {
+            text = event.target.value;
+          }}
+        /><button>Search</button>
+      </form>
+      <label class="dim" title="Do not decode records with their schemas"
+        ><input type="checkbox" .checked=${isRaw} @change=${switchFormat} /> Raw bytes</label
+      >
+      <button class="right" aria-pressed=${String(Boolean(source))} @click=${follow}>
+        ${source ? 'Stop' : 'Follow new records'}
+      </button>
+    </div>`;
 
   /** Reads the record again, because only base64 keeps the line breaks of JSON. @param {Row} row */
   const produceAgain = async row => {
-    const [found] = await readFrom(row.partition, row.offset, 1, 'base64').then(page => page.records, () => []);
+    const [found] = await readFrom(row.partition, row.offset, 1, 'base64').then(
+      page => page.records,
+      () => [],
+    );
     const stored = found?.offset === row.offset ? found : row;
     openForm(produce(topic, shown(stored.key)?.text, shown(stored.value)?.text, headerLines(stored)));
   };
   const detail = (/** @type {Row} */ row) => {
-    const { key, value, text } = contentOf(row), rest = value && !value.isBinary ? value.text.length - TEXT_MAX : 0;
+    const { key, value, text } = contentOf(row);
+    const rest = value && !value.isBinary ? value.text.length - TEXT_MAX : 0;
     const link = path`/topics/${topic}` + query({ partition: row.partition, offset: row.offset, raw: isRaw });
-    return html`<aside class="panel rec" aria-label="Record"><h2>${topic}-${row.partition}, offset ${exact(row.offset)}<span>${sizeOf(value)}</span><button class="plain link" @click=${() => choose(row)}>Close</button></h2>
-      <p class="dim" title=${utc(row.timestamp)}>${moment(row.timestamp)}</p><h3>Key</h3>${schemaNote(row.keySchema)}<pre tabindex="0">${key?.text ?? 'none'}</pre>
-      <h3>Value${value?.isBinary ? ', hexadecimal' : ''}</h3>${schemaNote(row.valueSchema)}<pre tabindex="0">${text}</pre>${rest > 0 ? html`<p class="dim">and ${exact(rest)} more characters</p>` : nothing}
-      ${row.headers?.length ? html`<h3>Headers</h3><table class="pairs"><tbody>${row.headers.map(it => html`<tr><th scope="row">${it.key}</th><td><code>${shown(it.value)?.text ?? 'null'}</code></td></tr>`)}</tbody></table>` : nothing}
-      <h3>Written by</h3><p role="status">${origin(row)}</p>${trace.data ? journey(trace.data) : nothing}<h3>Read by</h3>${readerList()}
-      <div class="buttons">${[key, value].some(it => it && !it.isPlain) ? nothing : html`<button @click=${() => produceAgain(row)}>Produce again…</button>`}
-        <button @click=${() => copy(location.origin + link, 'link')}>Copy link</button></div></aside>`;
+    return html`<aside class="panel rec" aria-label="Record">
+      <h2>
+        ${topic}-${row.partition}, offset ${exact(row.offset)}<span>${sizeOf(value)}</span
+        ><button class="plain link" @click=${() => choose(row)}>Close</button>
+      </h2>
+      <p class="dim" title=${utc(row.timestamp)}>${moment(row.timestamp)}</p>
+      <h3>Key</h3>
+      ${schemaNote(row.keySchema)}
+      <pre tabindex="0">${key?.text ?? 'none'}</pre>
+      <h3>Value${value?.isBinary ? ', hexadecimal' : ''}</h3>
+      ${schemaNote(row.valueSchema)}
+      <pre tabindex="0">${text}</pre>
+      ${rest > 0 ? html`<p class="dim">and ${exact(rest)} more characters</p>` : nothing}
+      ${
+        row.headers?.length
+          ? html`<h3>Headers</h3>
+              <table class="pairs">
+                <tbody>
+                  ${row.headers.map(
+                    it =>
+                      html`<tr>
+                        <th scope="row">${it.key}</th>
+                        <td><code>${shown(it.value)?.text ?? 'null'}</code></td>
+                      </tr>`,
+                  )}
+                </tbody>
+              </table>`
+          : nothing
+      }
+      <h3>Written by</h3>
+      <p role="status">${origin(row)}</p>
+      ${trace.data ? journey(trace.data) : nothing}
+      <h3>Read by</h3>
+      ${readerList()}
+      <div class="buttons">
+        ${[key, value].some(it => it && !it.isPlain) ? nothing : html`<button @click=${() => produceAgain(row)}>Produce again…</button>`}
+        <button @click=${() => copy(location.origin + link, 'link')}>Copy link</button>
+      </div>
+    </aside>`;
   };
 
   return {
@@ -265,30 +507,88 @@ export function records(topic, search) {
       if (count > PARTITIONS_MAX && partition === '') partition = '0';
     },
     command: () => {
-      const [selectedId, selectedOffset] = selected.split(':'), consume = `dmq consume ${shell(topic)}${isRaw ? ' --raw' : ''}`, format = isRaw ? '' : 'decoded';
-      if (selected) return read(path`/api/v1/topics/${topic}/partitions/${selectedId}/records` + query({ offset: selectedOffset, maxRecords: 1, format }), `${consume} -p ${shell(selectedId)} --from ${shell(selectedOffset)} -n 1`);
-      const id = partition || (rows[0]?.partition ?? 0), offset = from === 'newest' ? 'earliest' : position();
+      const [selectedId, selectedOffset] = selected.split(':');
+      const consume = `dmq consume ${shell(topic)}${isRaw ? ' --raw' : ''}`;
+      const format = isRaw ? '' : 'decoded';
+      if (selected)
+        return read(
+          path`/api/v1/topics/${topic}/partitions/${selectedId}/records` +
+            query({ offset: selectedOffset, maxRecords: 1, format }),
+          `${consume} -p ${shell(selectedId)} --from ${shell(selectedOffset)} -n 1`,
+        );
+      const id = partition || (rows[0]?.partition ?? 0);
+      const offset = from === 'newest' ? 'earliest' : position();
       if (key || text) {
-        const filter = filterOf(text), options = Object.entries({ partition, key, grep: filter.contains, where: filter.where }).filter(([, value]) => value);
-        return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filter, format }), `${consume} ${options.map(([name, value]) => `--${name} ${shell(value)}`).join(' ')}`);
+        const filter = filterOf(text);
+        const options = Object.entries({ partition, key, grep: filter.contains, where: filter.where }).filter(
+          ([, value]) => value,
+        );
+        return read(
+          path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, key, ...filter, format }),
+          `${consume} ${options.map(([name, value]) => `--${name} ${shell(value)}`).join(' ')}`,
+        );
       }
       const place = from === 'newest' ? '--tail 100' : `--from ${shell(offset.replace('timestamp:', ''))}`;
-      return read(path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, format }), `${consume} ${place}${partition ? ` -p ${shell(partition)}` : ''}`);
+      return read(
+        path`/api/v1/topics/${topic}/partitions/${id}/records` + query({ offset, format }),
+        `${consume} ${place}${partition ? ` -p ${shell(partition)}` : ''}`,
+      );
     },
     view() {
-      const current = rows.find(row => idOf(row) === selected), missing = found.data?.missing ?? [];
-      const hasSchemas = rows.some(row => row.keySchema ?? row.valueSchema), hasSizes = !rows.length || rows.some(row => row.value?.size !== undefined || !row.value?.text);
-      return html`${controls()}${status()}${histogram(running?.progress)}${found.error ? html`<p class="t-bad" role="alert">${found.error.message}</p>` : nothing}
+      const current = rows.find(row => idOf(row) === selected);
+      const missing = found.data?.missing ?? [];
+      const hasSchemas = rows.some(row => row.keySchema ?? row.valueSchema);
+      const hasSizes = !rows.length || rows.some(row => row.value?.size !== undefined || !row.value?.text);
+      return html`${controls()}${status()}${histogram(running?.progress)}${
+          found.error ? html`<p class="t-bad" role="alert">${found.error.message}</p>` : nothing
+        }
         ${missing.length ? html`<p class="t-warn" role="status">Partitions without a response: ${missing.join(', ')}</p>` : nothing}
-        <div class=${current ? 'with-panel' : ''}><table class="records"><thead><tr><th>Time</th><th class="num wide">Partition</th><th class="num wide">Offset</th><th class="wide">Key</th><th>Value</th>${hasSchemas ? html`<th class="wide">Schema</th>` : nothing}${hasSizes ? html`<th class="num">Size</th>` : nothing}</tr></thead>
-        <tbody>${repeat(rows, idOf, row => {
-          const key = shown(row.key, SHOWN_CHARS), value = shown(row.value, SHOWN_CHARS);
-          const schema = row.valueSchema ?? row.keySchema, error = row.valueSchema?.error ?? row.keySchema?.error;
-          return html`<tr class=${idOf(row) === selected ? 'sel' : ''} @click=${() => choose(row)}><td><button data-row class="plain" aria-expanded=${String(idOf(row) === selected)} title=${utc(row.timestamp)}>${exactTime(row.timestamp)}</button></td>
-            <td class="num dim wide">${row.partition}</td><td class="num dim wide">${exact(row.offset)}</td><td class="cut wide"><code>${key?.text ?? ''}</code></td>
-            <td class="cut">${error ? html`<span class="t-warn" title=${error}>Not decoded </span>` : nothing}<code>${value?.text ?? 'null'}</code></td>${
-              hasSchemas ? html`<td class="cut dim wide">${schema ? schemaName(schema) : ''}</td>` : nothing}${hasSizes ? html`<td class="num dim">${sizeOf(value)}</td>` : nothing}</tr>`;
-        })}</tbody></table>${current ? detail(current) : nothing}</div>
+        <div class=${current ? 'with-panel' : ''}>
+          <table class="records">
+            <thead>
+              <tr>
+                <th>Time</th>
+                <th class="num wide">Partition</th>
+                <th class="num wide">Offset</th>
+                <th class="wide">Key</th>
+                <th>Value</th>
+                ${hasSchemas ? html`<th class="wide">Schema</th>` : nothing}${hasSizes ? html`<th class="num">Size</th>` : nothing}
+              </tr>
+            </thead>
+            <tbody>
+              ${repeat(rows, idOf, row => {
+                const key = shown(row.key, SHOWN_CHARS);
+                const value = shown(row.value, SHOWN_CHARS);
+                const schema = row.valueSchema ?? row.keySchema;
+                const error = row.valueSchema?.error ?? row.keySchema?.error;
+                return html`<tr class=${idOf(row) === selected ? 'sel' : ''} @click=${() => choose(row)}>
+                  <td>
+                    <button
+                      data-row
+                      class="plain"
+                      aria-expanded=${String(idOf(row) === selected)}
+                      title=${utc(row.timestamp)}
+                    >
+                      ${exactTime(row.timestamp)}
+                    </button>
+                  </td>
+                  <td class="num dim wide">${row.partition}</td>
+                  <td class="num dim wide">${exact(row.offset)}</td>
+                  <td class="cut wide"><code>${key?.text ?? ''}</code></td>
+                  <td class="cut">
+                    ${error ? html`<span class="t-warn" title=${error}>Not decoded </span>` : nothing}<code
+                      >${value?.text ?? 'null'}</code
+                    >
+                  </td>
+                  ${
+                    hasSchemas ? html`<td class="cut dim wide">${schema ? schemaName(schema) : ''}</td>` : nothing
+                  }${hasSizes ? html`<td class="num dim">${sizeOf(value)}</td>` : nothing}
+                </tr>`;
+              })}
+            </tbody>
+          </table>
+          ${current ? detail(current) : nothing}
+        </div>
         ${found.data && !rows.length && !running ? html`<p class="dim">There are no records here.</p>` : nothing}`;
     },
   };

@@ -15,7 +15,8 @@ import { shell } from './format.js';
  * @property {() => Promise<void>} [refresh]
  * @property {() => Promise<void>} [reload] Like `refresh`, after a change by the user.
  * @property {number} [interval] In milliseconds.
- * @property {'first' | 'later'} [loads] In a new tab, `refresh` runs before the first drawing or after it. By default, both begin together.
+ * @property {'first' | 'later'} [loads] In a new tab, `refresh` runs before the first drawing or after it. By default,
+ * both begin together.
  * @property {() => void} [close]
  * @property {() => number | undefined} [moment] The time that the page shows, unless it is live.
  */
@@ -33,7 +34,10 @@ import { shell } from './format.js';
  * @property {boolean} [optional]
  * @property {(values: Record<string, string>) => boolean} [when] Whether the form shows the field.
  */
-/** The result of an action that stays open until the user closes it. @typedef {{title: string, view: () => unknown}} Receipt */
+/**
+ * The result of an action that stays open until the user closes it.
+ * @typedef {{title: string, view: () => unknown}} Receipt
+ */
 /**
  * A change of the cluster, as a form over the page.
  * @typedef {object} Action
@@ -44,13 +48,15 @@ import { shell } from './format.js';
  * @property {string} [confirm] The name that must be typed before a destructive action.
  * @property {(values: Record<string, string>) => Command} command
  * @property {(values: Record<string, string>) => Promise<unknown>} [preview] Shows the effect without a change.
- * @property {(values: Record<string, string>) => Promise<string | Receipt | void>} submit Returns a message or a receipt.
+ * @property {(values: Record<string, string>) => Promise<string | Receipt | void>} submit Returns a message or a
+ * receipt.
  */
 
 export const app = {
   /** The last overview of the cluster. @type {any} */ overview: null,
   /** The time at which it arrived. */ receivedAt: 0,
-  /** @type {{user: string | null, mustLogIn: boolean, readOnly: boolean, isLocal: boolean, version: string} | null} */ session: null,
+  /** @type {{user: string | null, mustLogIn: boolean, readOnly: boolean, isLocal: boolean, version: string} | null} */ session:
+    null,
   /** @type {Page | null} */ page: null,
   /** @type {Action | null} */ action: null,
   /** The result of the last action. */ notice: '',
@@ -59,7 +65,10 @@ export const app = {
 };
 
 /** Opens the form of an action. @param {Action} action */
-export const openForm = action => { app.action = action; app.update(); };
+export const openForm = action => {
+  app.action = action;
+  app.update();
+};
 
 /** The pause after a request without the permission. The audit log contains each of them. */
 const REFUSAL_PAUSE_MS = 60000;
@@ -69,7 +78,8 @@ const REFUSAL_PAUSE_MS = 60000;
  * @template T @param {() => Promise<T>} load
  */
 export function resource(load) {
-  let latest = 0, failedAt = 0;
+  let latest = 0;
+  let failedAt = 0;
   const self = {
     /** @type {T | null} */ data: null,
     /** @type {ApiError | null} */ error: null,
@@ -86,7 +96,8 @@ export function resource(load) {
         if (request !== latest) return;
         failedAt = Date.now();
         self.error = error instanceof ApiError ? error : new ApiError(String(error), 'UNKNOWN', 0);
-        if (self.error.status === 401 && app.session && !app.session.mustLogIn) app.session = { ...app.session, mustLogIn: true };
+        if (self.error.status === 401 && app.session && !app.session.mustLogIn)
+          app.session = { ...app.session, mustLogIn: true };
       }
       app.update();
     },
@@ -116,7 +127,11 @@ export async function copy(text, name) {
   app.update();
 }
 
-/** Returns a function that calls `action` at most once in this time. @param {number} ms @param {() => Promise<unknown>} action */
+/**
+ * Returns a function that calls `action` at most once in this time.
+ * @param {number} ms
+ * @param {() => Promise<unknown>} action
+ */
 export function atMostEvery(ms, action) {
   let due = 0;
   return async () => {
@@ -126,8 +141,15 @@ export function atMostEvery(ms, action) {
   };
 }
 
-/** Adds the user of the session to `curl`, which then asks for the password. @param {Command} command @returns {Command} */
-export const withLogin = ({ curl, dmq }) => ({ curl: curl && app.session?.user ? `curl -u ${shell(app.session.user)}${curl.slice(4)}` : curl, dmq });
+/**
+ * Adds the user of the session to `curl`, which then asks for the password.
+ * @param {Command} command
+ * @returns {Command}
+ */
+export const withLogin = ({ curl, dmq }) => ({
+  curl: curl && app.session?.user ? `curl -u ${shell(app.session.user)}${curl.slice(4)}` : curl,
+  dmq,
+});
 
 /** The command for a read. @param {string} path @param {string} dmq @returns {Command} */
 export const read = (path, dmq) => {
@@ -135,7 +157,14 @@ export const read = (path, dmq) => {
   return { curl: `curl -s ${/[?&]/.test(url) ? `'${url}'` : url} | jq`, dmq };
 };
 
-/** The command for a change. @param {string} method @param {string} path @param {unknown} body @param {string} dmq @returns {Command} */
+/**
+ * The command for a change.
+ * @param {string} method
+ * @param {string} path
+ * @param {unknown} body
+ * @param {string} dmq
+ * @returns {Command}
+ */
 export const change = (method, path, body, dmq) => {
   const data = body === undefined ? '' : ` -H 'content-type: application/json' -d ${shell(JSON.stringify(body))}`;
   const verb = method === 'POST' && body !== undefined ? '' : ` -X ${method}`;

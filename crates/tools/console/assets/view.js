@@ -15,7 +15,10 @@ export const nothing = Symbol('nothing');
 
 /** @type {(strings: TemplateStringsArray, ...values: unknown[]) => Template} */
 export const html = (strings, ...values) => ({ strings, values, isSvg: false });
-/** A template for the content of an `<svg>` element. @type {(strings: TemplateStringsArray, ...values: unknown[]) => Template} */
+/**
+ * A template for the content of an `<svg>` element.
+ * @type {(strings: TemplateStringsArray, ...values: unknown[]) => Template}
+ */
 export const svg = (strings, ...values) => ({ strings, values, isSvg: true });
 /**
  * A list whose elements keep their identity when the order changes.
@@ -32,6 +35,19 @@ const factory = /** @type {any} */ (globalThis).trustedTypes;
 /** Only this module can create trusted HTML. */
 const policy = factory?.createPolicy('view', { createHTML: (/** @type {string} */ text) => text });
 const trusted = (/** @type {string} */ text) => (policy ? policy.createHTML(text) : text);
+
+const BLOCKS = 'aside|dd|details|dialog|div|dl|dt|footer|form|h[1-3]|header|li|main|nav|ol|p|section|summary|ul';
+const TABLE_PARTS = 'table|tbody|td|th|thead|tr';
+const BOXES = `${BLOCKS}|${TABLE_PARTS}|button|caption|option|select`;
+const EDGES = new RegExp(`(?<=<(?:${BOXES})\\b[^>]*>) | (?=</(?:${BOXES})>)|(?<=</(?:${TABLE_PARTS})>) `, 'g');
+
+/**
+ * Removes the indentation of the source code. It would be visible with `white-space: pre-wrap`, and
+ * would add two nodes to each cell of a table.
+ * @param {string} text
+ */
+const withoutIndentation = text =>
+  text.replace(/(<pre\b[^]*?<\/pre)|\s*\n\s*/g, (_, pre) => pre ?? ' ').replace(EDGES, '');
 
 /** @param {Template} template */
 function prepare({ strings, isSvg }) {
@@ -52,6 +68,7 @@ function prepare({ strings, isSvg }) {
       text += `<!--hole${i}-->`;
     }
   });
+  text = withoutIndentation(text);
   const element = document.createElement('template');
   element.innerHTML = trusted(isSvg ? `<svg>${text}</svg>` : text);
   const wrapper = isSvg ? element.content.firstChild : null;
@@ -89,20 +106,29 @@ class Instance {
       return walker.currentNode;
     });
     this.setters = holes.map((hole, i) =>
-      hole.name ? attribute(/** @type {Element} */ (nodes[i]), hole.name) : child(/** @type {Comment} */ (nodes[i])));
+      hole.name ? attribute(/** @type {Element} */ (nodes[i]), hole.name) : child(/** @type {Comment} */ (nodes[i])),
+    );
     this.update(template);
     this.nodes = [...content.childNodes];
   }
   /** @param {Template} template */
-  update(template) { this.setters.forEach((set, i) => set(template.values[i])); }
+  update(template) {
+    this.setters.forEach((set, i) => set(template.values[i]));
+  }
 }
 
-/** Returns a function that sets an attribute, `.property`, `?boolean` or `@event`. @param {Element} element @param {string} name */
+/**
+ * Returns a function that sets an attribute, `.property`, `?boolean` or `@event`.
+ * @param {Element} element
+ * @param {string} name
+ */
 function attribute(element, name) {
   /** @type {unknown} */ let old = nothing;
   if (name[0] === '@') {
     element.addEventListener(name.slice(1), event => typeof old === 'function' && old(event));
-    return (/** @type {unknown} */ value) => { old = value; };
+    return (/** @type {unknown} */ value) => {
+      old = value;
+    };
   }
   return (/** @type {any} */ value) => {
     if (value === old) return;
@@ -148,13 +174,15 @@ function child(end) {
       end.before(...instance.nodes);
     } else if (value && typeof value === 'object' && 'keys' in value) {
       if (!list.size) clear();
-      const next = new Map(), removed = new Set(list.keys());
+      const next = new Map();
+      const removed = new Set(list.keys());
       /** @type {Comment} */ let place = start;
       value.keys.forEach((/** @type {unknown} */ key, /** @type {number} */ i) => {
         let item = list.get(key);
         removed.delete(key);
         if (!item) {
-          const first = document.createComment(''), last = document.createComment('');
+          const first = document.createComment('');
+          const last = document.createComment('');
           place.after(first, last);
           item = { start: first, end: last, set: child(last) };
         } else if (place.nextSibling !== item.start) place.after(...between(item));
@@ -184,7 +212,7 @@ export function render(template, element) {
   if (!set) {
     const end = document.createComment('');
     element.append(end);
-    roots.set(element, set = child(end));
+    roots.set(element, (set = child(end)));
   }
   set(template);
 }

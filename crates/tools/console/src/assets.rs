@@ -17,7 +17,7 @@ use http_server::{PathParams, ProblemResponse};
 use runtime::blocking;
 use sha2::{Digest as _, Sha256};
 
-use crate::{Console, bundle::bundle};
+use crate::bundle::bundle;
 
 /// The single HTML page, which loads all other assets.
 const PAGE: &str = "index.html";
@@ -114,11 +114,10 @@ impl Asset {
 
 /// `GET /assets/{hash}/{name}`
 pub(crate) async fn get(
-    State(console): State<Arc<Console>>,
+    State(assets): State<Arc<Assets>>,
     PathParams((hash, name)): PathParams<(String, String)>,
     request_headers: HeaderMap,
 ) -> Result<Response, ProblemResponse> {
-    let assets = &console.assets;
     let content = assets.read(&name).await.filter(|_| hash == assets.hash && name != PAGE);
     let Some(content) = content else {
         let detail = format!("this version of the console has no file `{name}`; reload the page");
@@ -159,8 +158,11 @@ mod tests {
     /// The limit for everything that a browser loads.
     const COMPRESSED_BYTES_MAX: usize = 150 << 10;
 
-    /// The maximum number of lines of a script.
-    const LINES_MAX: usize = 400;
+    /// The maximum number of lines of a formatted script.
+    const LINES_MAX: usize = 600;
+
+    /// The same for the styles, which have one property on each line.
+    const STYLE_LINES_MAX: usize = 2_000;
 
     #[test]
     fn the_files_are_small() {
@@ -169,7 +171,8 @@ mod tests {
         assert!(size <= COMPRESSED_BYTES_MAX, "{size} bytes");
         for (name, content) in FILES {
             let lines = content.lines().count();
-            assert!(lines <= LINES_MAX, "{name} has {lines} lines");
+            let max = if *name == "console.css" { STYLE_LINES_MAX } else { LINES_MAX };
+            assert!(lines <= max, "{name} has {lines} lines");
         }
     }
 

@@ -3,14 +3,19 @@
 use std::sync::Arc;
 
 use access::{Operation, ResourceType, gate::Denial};
-use axum::{Json, extract::State, http::HeaderMap};
+use axum::{Json, extract::State};
 use common::{PartitionId, topic_name::AUDIT_TOPIC};
-use http_api::{Problem, paths};
+use http_api::{Problem, routes};
 use http_server::{ProblemResponse, QueryParams};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use utoipa::{IntoParams, ToSchema};
 
-use crate::{Console, forward::read_json};
+use crate::{
+    Console,
+    forward::read_json,
+    login::{Caller, Login},
+};
 
 /// The maximum number of entries in a response.
 const ENTRIES_MAX: usize = 100;
@@ -25,7 +30,7 @@ const STEPS_MAX: usize = 40;
 const DELAY_MAX_MS: u64 = 15_000;
 
 /// A selection of entries.
-#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 enum Kind {
     /// All entries except successful logins, which outnumber the others.
@@ -38,12 +43,14 @@ enum Kind {
 }
 
 /// Query parameters of `GET /api/v1/lists/audit`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct AuditQuery {
     /// A name without `User:`.
     user: Option<String>,
     #[serde(default)]
+    #[param(inline)]
     kind: Kind,
     /// Times in Unix milliseconds.
     since: Option<u64>,
@@ -109,9 +116,9 @@ struct LogRecord {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<AuditQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Json<AuditPage>, ProblemResponse> {
-    let log = AuditLog { console: &console, headers: &headers };
+    let log = AuditLog { console: &console, login: &login };
     let bounds = log.read("offset=latest&maxRecords=1").await?;
     let mut start = bounds.log_start_offset.max(query.after.unwrap_or(0));
     let mut end = bounds.high_watermark.min(query.before.unwrap_or(u64::MAX));
@@ -141,13 +148,14 @@ pub(crate) async fn list(
 /// Reads the topic of the audit log with the permissions of a user.
 struct AuditLog<'a> {
     console: &'a Console,
-    headers: &'a HeaderMap,
+    login: &'a Login,
 }
 
 impl AuditLog<'_> {
     async fn read(&self, parameters: &str) -> Result<LogPage, Problem> {
-        let path = format!("{}?{parameters}", paths::partition_records(AUDIT_TOPIC, PartitionId(0)));
-        read_json(self.console, self.headers, &path).await
+        let path =
+            format!("{}?{parameters}", routes::READ_RECORDS.path_with(&[&AUDIT_TOPIC, &PartitionId(0)]));
+        Ok(read_json(self.console, self.login, &path).await?.0)
     }
 
     /// Returns the offset of the first record that is not older than `time`.

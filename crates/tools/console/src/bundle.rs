@@ -4,7 +4,7 @@
 //! Each module becomes a function that returns its exports. All lines are copied unchanged, except
 //! for these two forms at the start of a line:
 //!
-//! - `import { a, b as c } from './file.js';`
+//! - `import { a, b as c } from './file.js';`, on one or more lines
 //! - `export const`, `function`, `async function` or `class`, with one name
 //!
 //! Other forms and import cycles are errors. An exported name must not be reassigned.
@@ -44,7 +44,10 @@ impl<'a> Bundle<'a> {
         let (_, source) = *file.ok_or_else(|| format!("there is no module {name}"))?;
         let mut body = String::new();
         let mut exports = Vec::new();
-        for line in source.lines() {
+        let mut rest = source;
+        while !rest.is_empty() {
+            let (line, next) = split_statement(rest);
+            rest = next;
             let unsupported = || format!("{name} has an unsupported line: {line}");
             if let Some(import) = line.strip_prefix("import ") {
                 let (names, file) = parse_import(import).ok_or_else(unsupported)?;
@@ -67,6 +70,13 @@ impl<'a> Bundle<'a> {
         self.finished.push(name);
         Ok(())
     }
+}
+
+/// Splits off the first line, or all lines of an import.
+fn split_statement(text: &str) -> (&str, &str) {
+    let end = if text.starts_with("import ") { text.find(';').map(|it| it + 1) } else { text.find('\n') };
+    let (statement, rest) = text.split_at(end.unwrap_or(text.len()));
+    (statement, rest.strip_prefix('\n').unwrap_or(rest))
 }
 
 /// Splits an import into the imported names and the file name.
@@ -115,5 +125,11 @@ mod tests {
         ] {
             assert!(bundle("a.js", &[("a.js", source), ("b.js", "")]).is_err(), "{source}");
         }
+    }
+
+    #[test]
+    fn an_import_can_have_several_lines() {
+        let files = [("a.js", "import {\n  b as c,\n} from './b.js';\nc();\n"), ("b.js", "")];
+        assert!(bundle("a.js", &files).unwrap().contains("const {\n  b: c,\n} = $b_js;\nc();\n"));
     }
 }

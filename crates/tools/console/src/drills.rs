@@ -13,7 +13,7 @@ use std::{
 use axum::{
     Json,
     extract::State,
-    http::{Method, StatusCode},
+    http::StatusCode,
     response::{IntoResponse as _, Response},
 };
 use futures_util::future::join;
@@ -23,7 +23,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use runtime::{TaskKind, Tasks, clock, parent::PARENT_PID_VAR};
+use runtime::{TaskKind, Tasks, clock, memory::MemoryShare, parent::PARENT_PID_VAR};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::{
@@ -31,13 +31,15 @@ use tokio::{
     process::{Child, ChildStderr, ChildStdout, Command},
     sync::Notify,
 };
-
-use crate::Console;
+use utoipa::ToSchema;
 
 /// The maximum number of repetitions that the console allows for a drill.
 const TIMES_MAX: u32 = 100;
 
 const REPORT_BYTES_MAX: u64 = 16 << 20;
+
+/// The memory of a parsed report, as a multiple of its JSON.
+const REPORT_FACTOR: usize = 8;
 
 /// The number of progress messages and runs that are kept.
 const MESSAGES_MAX: usize = 200;
@@ -90,7 +92,9 @@ pub(crate) struct DrillRun {
     outage: Option<Value>,
     /// The report of the command. `None` if it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    report: Option<Value>,
+    report: Option<Arc<Value>>,
+    #[serde(skip)]
+    report_bytes: usize,
     /// Whether a user has asked to stop the drill.
     is_stopped: bool,
     #[serde(skip)]
@@ -107,7 +111,7 @@ struct DrillList {
 }
 
 /// The body of `POST /api/v1/drills`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct StartRequest {
     drill: String,
@@ -120,8 +124,8 @@ fn once() -> u32 {
 }
 
 /// `GET /api/v1/drills`
-pub(crate) async fn list(State(console): State<Arc<Console>>, _: NoQueryParams) -> Response {
-    let Drills { program, runs, .. } = &console.drills;
+pub(crate) async fn list(State(drills): State<Arc<Drills>>, _: NoQueryParams) -> Response {
+    let Drills { program, runs, .. } = &*drills;
     let available = program.as_ref().map(|program| program.drills.clone()).unwrap_or_default();
     let runs = runs.lock().unwrap_or_else(PoisonError::into_inner).iter().rev().cloned().collect();
     Json(DrillList { available, runs }).into_response()
@@ -129,23 +133,21 @@ pub(crate) async fn list(State(console): State<Arc<Console>>, _: NoQueryParams) 
 
 /// `POST /api/v1/drills`: starts a drill. Only one runs at a time.
 pub(crate) async fn start(
-    State(console): State<Arc<Console>>,
+    State(drills): State<Arc<Drills>>,
     JsonBody(request): JsonBody<StartRequest>,
 ) -> Result<Response, ProblemResponse> {
-    console.check_change(&Method::POST)?;
-    let run = console.drills.start(request)?;
+    let run = drills.start(request)?;
     Ok((StatusCode::CREATED, Json(run)).into_response())
 }
 
 /// `DELETE /api/v1/drills/{id}`: interrupts a drill. The drill restarts all processes before it
 /// ends.
 pub(crate) async fn stop(
-    State(console): State<Arc<Console>>,
+    State(drills): State<Arc<Drills>>,
     PathParams(id): PathParams<usize>,
     _: NoQueryParams,
 ) -> Result<Json<DrillRun>, ProblemResponse> {
-    console.check_change(&Method::DELETE)?;
-    Ok(Json(console.drills.stop(id)?))
+    Ok(Json(drills.stop(id)?))
 }
 
 impl Drills {
@@ -175,7 +177,8 @@ impl Drills {
         let id = runs.last().map_or(1, |last| last.id + 1);
         let run = DrillRun { id, drill, times, started_at: clock::unix_ms(), ..DrillRun::default() };
         runs.push(run.clone());
-        if runs.len() > RUNS_MAX {
+        let bytes = |runs: &[DrillRun]| runs.iter().map(|run| run.report_bytes).sum::<usize>();
+        while runs.len() > RUNS_MAX || bytes(&runs) > MemoryShare::ConsoleWork.bytes() / 4 {
             runs.remove(0);
         }
         drop(runs);
@@ -253,7 +256,8 @@ async fn execute(mut command: Command, runs: Arc<Mutex<Vec<DrillRun>>>, stop: Ar
                     output.await
                 }
             };
-            report = serde_json::from_slice(&text).ok();
+            report = serde_json::from_slice::<Value>(&text).ok().map(Arc::new);
+            change(&|run| run.report_bytes = text.len() * REPORT_FACTOR);
             if let Err(error) = child.wait().await {
                 add_message(format!("the outcome of the drill is unknown: {error}"));
             }

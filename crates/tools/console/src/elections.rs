@@ -2,37 +2,41 @@
 
 use std::sync::Arc;
 
-use axum::{Json, extract::State, http::HeaderMap};
+use axum::{Json, extract::State};
 use futures_util::future::join_all;
-use http_api::{paths, raft::RaftEvent};
+use http_api::{raft::RaftEvent, routes};
 use http_server::{NoQueryParams, ProblemResponse};
 use itertools::Itertools as _;
 
 use crate::{
     Console,
-    login::Login,
-    overview_api::observer,
-    upstream::{READ_TIMEOUT, Upstream},
+    login::{Caller, Login},
+    upstream::{READ_TIMEOUT, Upstream, UpstreamError},
 };
 
 /// The maximum number of events in a response.
 const EVENTS_MAX: usize = 2_000;
 
-/// `GET /api/v1/raft/events`. Nodes that do not respond are omitted. The events of different nodes
-/// are ordered by each node's own clock.
+/// `GET /api/v1/raft/events`. Nodes that do not respond are omitted, unless all fail. The events of
+/// different nodes are ordered by each node's own clock.
 pub(crate) async fn get(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Json<Vec<RaftEvent>>, ProblemResponse> {
-    let login = console.sessions.login(&axum::http::Method::GET, &headers)?;
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent().await?;
     let requests = observed.nodes.iter().map(|(_, url)| read(&console.upstream, &login, url));
-    Ok(Json(merge(join_all(requests).await)))
+    let (events, mut errors): (Vec<_>, Vec<_>) = join_all(requests).await.into_iter().partition_result();
+    // A refusal explains more than a missing response.
+    errors.sort_by_key(|error| error.code().is_some());
+    match errors.pop() {
+        Some(error) if events.is_empty() => Err(error.into()),
+        _ => Ok(Json(merge(events))),
+    }
 }
 
-async fn read(upstream: &Upstream, login: &Login, url: &str) -> Vec<RaftEvent> {
-    upstream.get(login, url, paths::RAFT_EVENTS, READ_TIMEOUT).await.unwrap_or_default()
+async fn read(upstream: &Upstream, login: &Login, url: &str) -> Result<Vec<RaftEvent>, UpstreamError> {
+    upstream.get(login, url, routes::GET_RAFT_EVENTS.path, READ_TIMEOUT).await
 }
 
 /// Merges the events of all nodes by time, and returns the most recent ones. The events of a node

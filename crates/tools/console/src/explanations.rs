@@ -6,23 +6,23 @@
 use std::mem;
 
 use axum::{
-    body::{Body, Bytes, to_bytes},
+    body::{Body, Bytes},
     extract::Request,
     http::{Method, StatusCode, Uri, header},
     response::Response,
 };
 use explain::Explanation;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http_api::{BrokerInfo, ErrorCode, Problem, TopicInfo, paths, rights};
+use http_api::{BrokerInfo, ErrorCode, Problem, TopicInfo, route::Route, routes};
 use runtime::clock;
 use serde::de::DeserializeOwned;
 
-use crate::{Console, forward::forward, observer::Observed, overview_api::observer};
+use crate::{
+    Console, forward::forward, login::Login, observer::Observed, read_memory::ReadMemory,
+    upstream::UpstreamError,
+};
 
 const PARAMETER: &str = "explain";
-
-/// The maximum size of a topic or a broker as JSON.
-const RESOURCE_BYTES_MAX: usize = 32 << 20;
 
 /// A kind of resource that has an explanation.
 #[derive(Debug, Clone, Copy)]
@@ -38,10 +38,10 @@ impl Subject {
         if *method != Method::GET || !parameters(uri).any(|name| name == PARAMETER) {
             return None;
         }
-        match rights::find_request(method.as_str(), uri.path())?.0 {
-            paths::CLUSTER => Some(Self::Cluster),
-            paths::TOPIC => Some(Self::Topic),
-            paths::BROKER => Some(Self::Broker),
+        match routes::find(method.as_str(), uri.path())? {
+            route if *route == routes::GET_CLUSTER => Some(Self::Cluster),
+            route if *route == routes::GET_TOPIC => Some(Self::Topic),
+            route if *route == routes::GET_BROKER => Some(Self::Broker),
             _ => None,
         }
     }
@@ -59,6 +59,8 @@ fn parameters(uri: &Uri) -> impl Iterator<Item = &str> {
 /// Returns a [`Problem`] if the state of the cluster is unknown, or the user may not see it.
 pub(crate) async fn get(
     console: &Console,
+    route: &Route,
+    login: &Login,
     subject: Subject,
     mut request: Request,
 ) -> Result<Response, Problem> {
@@ -66,14 +68,13 @@ pub(crate) async fn get(
     *request.uri_mut() = uri;
     // Drop the `ETag` condition, because the explanation can change even if the metadata does not.
     request.headers_mut().remove(header::IF_NONE_MATCH);
-    let headers = request.headers().clone();
-    let response = Box::pin(forward(console, request)).await?;
+    let response = Box::pin(forward(console, route, login, request)).await?;
     if response.status() != StatusCode::OK {
         return Ok(response);
     }
-    let observed = observer(console, &headers)?.recent().await?;
+    let observed = console.observers.of(login)?.recent().await?;
     let (mut parts, body) = response.into_parts();
-    let (explanation, body) = explain_body(subject, &observed, body).await?;
+    let (explanation, body) = explain_body(subject, &observed, body, console.upstream.memory()).await?;
     parts.headers.remove(header::CONTENT_LENGTH);
     parts.headers.remove(header::ETAG);
     Ok(Response::from_parts(parts, with_explanation(body, &explanation)))
@@ -94,18 +95,19 @@ async fn explain_body(
     subject: Subject,
     observed: &Observed,
     body: Body,
+    memory: &ReadMemory,
 ) -> Result<(Explanation, Body), Problem> {
     let Observed { image, findings, readiness, .. } = observed;
     match (subject, &findings.answer) {
         (Subject::Topic, _) => {
-            let (topic, body) = parse::<TopicInfo>(body).await?;
+            let (topic, body) = parse::<TopicInfo>(body, memory).await?;
             Ok((Explanation::of_topic(image, &topic), body))
         }
         (Subject::Cluster, Some(answer)) => {
             Ok((Explanation::of_cluster(image, answer, &findings.problems), body))
         }
         (Subject::Broker, Some(_)) => {
-            let (broker, body) = parse::<BrokerInfo>(body).await?;
+            let (broker, body) = parse::<BrokerInfo>(body, memory).await?;
             Ok((Explanation::of_broker(image, &broker, readiness, &findings.stops, clock::unix_ms()), body))
         }
         (Subject::Cluster | Subject::Broker, None) => {
@@ -116,8 +118,8 @@ async fn explain_body(
 }
 
 /// Parses a resource from `body`. Also returns the body unchanged.
-async fn parse<T: DeserializeOwned>(body: Body) -> Result<(T, Body), Problem> {
-    let bytes = to_bytes(body, RESOURCE_BYTES_MAX).await.map_err(|error| invalid(&error.to_string()))?;
+async fn parse<T: DeserializeOwned>(body: Body, memory: &ReadMemory) -> Result<(T, Body), Problem> {
+    let (bytes, _parsed) = memory.read(body, "the metadata node").await.map_err(UpstreamError::from)?;
     let resource = serde_json::from_slice(&bytes).map_err(|error| invalid(&error.to_string()))?;
     Ok((resource, Body::from(bytes)))
 }

@@ -3,14 +3,17 @@
 use std::{error::Error, time::Duration};
 
 use axum::{
-    body::{Body, Bytes, HttpBody as _, to_bytes},
+    body::{Body, Bytes, HttpBody as _},
     extract::Request,
     http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header, request::Parts},
     response::Response,
 };
+use common::pool::Charge;
 use http_api::{
     ErrorCode, Problem, headers,
-    rights::{self, Right},
+    rights::Right,
+    route::{Route, Server},
+    routes,
     schemas::paths::is_registry_path,
 };
 use http_body_util::{BodyExt as _, Full};
@@ -28,20 +31,11 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::{
     Console,
     login::Login,
-    upstream::{Upstream, controller_in},
+    upstream::{Upstream, UpstreamError, controller_in},
 };
 
 /// Precedes the paths of the schema registry, because the root of the console has its pages.
 const REGISTRY_PREFIX: &str = "/api/v1/registry";
-
-/// The maximum size of a request to a metadata node. Metadata nodes enforce the same limit.
-const METADATA_BYTES_MAX: usize = 4 << 20;
-
-/// The maximum size of a response that the console parses, such as the list of all ACLs.
-const JSON_BYTES_MAX: usize = 32 << 20;
-
-/// The memory for the large bodies that the console buffers, in bytes.
-pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
 
 /// The maximum time allowed for receiving a buffered body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -94,77 +88,74 @@ enum RequestBody {
     Once(Option<ForwardBody>),
 }
 
-/// Forwards a request to the process that handles its path.
+/// Returns the row of a request that users may send to the cluster. Removes [`REGISTRY_PREFIX`].
+///
+/// # Errors
+/// Returns `NOT_FOUND` for all other requests.
+pub(crate) fn resolve(request: &mut Request) -> Result<&'static Route, Problem> {
+    if let Some(uri) = registry_uri(request.uri()) {
+        *request.uri_mut() = uri;
+    }
+    let method = request.method().as_str();
+    let path = request.uri().path();
+    let rows = routes::all().filter(|route| route.right != Right::Node && route.matches(method, path));
+    // If both kinds of process have a row, the metadata node responds.
+    rows.min_by_key(|route| route.server != Server::MetadataNode).ok_or_else(|| {
+        let path: String = path.chars().take(200).collect();
+        let detail = format!(
+            "the cluster has no endpoint `{method} {path}`; docs/use/rest-api.md describes all endpoints"
+        );
+        Problem::new(ErrorCode::NotFound, detail)
+    })
+}
+
+/// Forwards a request to the process that serves its route.
 ///
 /// # Errors
 /// Returns a [`Problem`] if no process has handled the request.
-pub(crate) async fn forward(console: &Console, request: Request) -> Result<Response, Problem> {
-    let (mut parts, body) = request.into_parts();
-    if let Some(uri) = registry_uri(&parts.uri) {
-        parts.uri = uri;
-    }
-    let found = rights::find_request(parts.method.as_str(), parts.uri.path());
-    let Some((template, _)) = found.filter(|(_, right)| *right != Right::Node) else {
-        return Err(Problem::new(ErrorCode::NotFound, unknown_request(&parts)));
-    };
-    // A compatibility test is a POST that changes nothing.
-    if !template.starts_with("/compatibility/") {
-        console.check_change(&parts.method)?;
-    }
-    let login = console.sessions.login(&parts.method, &parts.headers)?;
-    console.login_attempts.begin(&login).await;
-    let is_for_broker = !["/api/v1/metadata/", "/api/v1/raft/", "/api/v1/access/"]
-        .iter()
-        .any(|prefix| template.starts_with(prefix));
-    let (body, _memory) = RequestBody::of(&console.large_bodies, &parts, body, is_for_broker).await?;
-    let head = RequestHead::new(parts, &login);
-    let response = if is_for_broker {
-        send_to_broker(&console.upstream, &login, &head, body).await?
-    } else {
+pub(crate) async fn forward(
+    console: &Console,
+    route: &Route,
+    login: &Login,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (parts, body) = request.into_parts();
+    let (body, _memory) = RequestBody::of(&console.large_bodies, &parts, body, route).await?;
+    let head = RequestHead::new(parts, login);
+    let response = if route.server == Server::MetadataNode {
         send_to_controller(&console.upstream, &head, body).await?
+    } else {
+        send_to_broker(&console.upstream, login, &head, body).await?
     };
-    console.login_attempts.end(&login, response.status() != StatusCode::UNAUTHORIZED);
     Ok(without_connection_headers(response))
 }
 
-/// Reads JSON from the cluster for the user who sent a request with these headers.
+/// Reads JSON from the cluster as a user. Keep the charge as long as the value.
 ///
 /// # Errors
 /// Returns the [`Problem`] of the cluster, or the reason why its response is missing or invalid.
 pub(crate) async fn read_json<T: DeserializeOwned>(
     console: &Console,
-    headers: &HeaderMap,
+    login: &Login,
     path: &str,
-) -> Result<T, Problem> {
+) -> Result<(T, Charge), Problem> {
     let invalid =
         |error: &dyn Error| Problem::new(ErrorCode::NotReady, format!("cannot read {path}: {error}"));
     let mut request = Request::get(path).body(Body::empty()).map_err(|error| invalid(&error))?;
-    *request.headers_mut() = headers.clone();
-    for name in [header::ACCEPT, header::CONTENT_LENGTH, header::IF_NONE_MATCH] {
-        request.headers_mut().remove(name);
-    }
-    let (parts, body) = Box::pin(forward(console, request)).await?.into_parts();
-    let bytes =
-        timeout(BODY_TIMEOUT, to_bytes(body, JSON_BYTES_MAX)).await.map_err(|error| invalid(&error))?;
-    let bytes = bytes.map_err(|error| invalid(&error))?;
+    let route = resolve(&mut request)?;
+    let (parts, body) = Box::pin(forward(console, route, login, request)).await?.into_parts();
+    let read = timeout(BODY_TIMEOUT, console.upstream.memory().read(body, path)).await;
+    let (bytes, memory) = read.map_err(|error| invalid(&error))?.map_err(UpstreamError::from)?;
     if !parts.status.is_success() {
         return Err(serde_json::from_slice(&bytes).unwrap_or_else(|error| invalid(&error)));
     }
-    serde_json::from_slice(&bytes).map_err(|error| invalid(&error))
+    Ok((serde_json::from_slice(&bytes).map_err(|error| invalid(&error))?, memory))
 }
 
 /// Returns the URI at a broker for a request below [`REGISTRY_PREFIX`].
 fn registry_uri(uri: &Uri) -> Option<Uri> {
     let rest = uri.path_and_query()?.as_str().strip_prefix(REGISTRY_PREFIX)?;
     rest.parse().ok().filter(|uri: &Uri| rest.starts_with('/') && is_registry_path(uri.path()))
-}
-
-fn unknown_request(parts: &Parts) -> String {
-    let path: String = parts.uri.path().chars().take(200).collect();
-    format!(
-        "the cluster has no endpoint `{} {path}`; docs/use/rest-api.md describes all endpoints",
-        parts.method
-    )
 }
 
 impl RequestHead {
@@ -205,22 +196,23 @@ impl RequestBody {
         large_bodies: &Budget,
         parts: &Parts,
         body: Body,
-        is_for_broker: bool,
+        route: &Route,
     ) -> Result<(Self, Reservation), Problem> {
         let length = parts.headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
         let length: Option<usize> = length.and_then(|length| length.parse().ok());
         let is_small = length.is_some_and(|length| length <= REPEATABLE_BYTES_MAX);
-        if !is_for_broker || is_small || parts.method.is_safe() {
+        let bytes_max = route.cost.body_bytes_max.max(REPEATABLE_BYTES_MAX);
+        if route.server == Server::MetadataNode || is_small || parts.method.is_safe() {
             let overloaded = |_| {
                 let detail = "too many other requests with large bodies are in progress; retry later";
                 Problem::new(ErrorCode::Overloaded, detail)
             };
             let needs_memory = !is_small && !body.is_end_stream();
-            let bytes = if needs_memory { length.unwrap_or(usize::MAX).min(METADATA_BYTES_MAX) } else { 0 };
+            let bytes = if needs_memory { length.unwrap_or(usize::MAX).min(bytes_max) } else { 0 };
             let (owner, class) = current_client();
             let account = large_bodies.account(owner, class);
             let memory = timeout(BODY_TIMEOUT, account.reserve(bytes)).await.map_err(overloaded)?;
-            return Ok((Self::Repeatable(read(body).await?), memory));
+            return Ok((Self::Repeatable(read(body, bytes_max).await?), memory));
         }
         let body = body.map_err(|error| -> Box<dyn Error + Send + Sync> { Box::new(error) });
         Ok((Self::Once(Some(body.boxed_unsync())), Reservation::default()))
@@ -245,8 +237,8 @@ impl RequestBody {
     }
 }
 
-async fn read(body: Body) -> Result<Bytes, Problem> {
-    let Ok(read) = timeout(BODY_TIMEOUT, read_body(body, METADATA_BYTES_MAX)).await else {
+async fn read(body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
+    let Ok(read) = timeout(BODY_TIMEOUT, read_body(body, bytes_max)).await else {
         let detail = format!("the body did not arrive within {} s", BODY_TIMEOUT.as_secs());
         return Err(Problem::new(ErrorCode::InvalidRequest, detail));
     };

@@ -6,7 +6,6 @@ use std::{borrow::Cow, cmp::Ordering, sync::Arc};
 use axum::{
     Json,
     extract::State,
-    http::HeaderMap,
     response::{IntoResponse as _, Response},
 };
 use common::BrokerId;
@@ -14,11 +13,12 @@ use http_api::TopicInfo;
 use http_server::{NoQueryParams, ProblemResponse, QueryParams};
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 
 use crate::{
     Console,
+    login::Caller,
     observer::{GroupRow, Observed, TopicRow},
-    overview_api::observer,
     topic_details::{Readers, TopicDetails},
 };
 
@@ -34,14 +34,16 @@ const RESULTS_MAX: usize = 20;
 const NAMES_MAX: usize = 25;
 
 /// Query parameters of the lists.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct ListQuery {
     /// Return only names that contain this text. Ignores case.
-    #[serde(default)]
+    #[serde(default, with = "crate::search_text")]
     filter: String,
     /// The column to sort by.
     #[serde(default)]
+    #[param(inline)]
     sort: Column,
     /// Whether the highest value comes first.
     #[serde(default)]
@@ -56,7 +58,7 @@ pub(crate) struct ListQuery {
 }
 
 /// A column of a list.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 enum Column {
     #[default]
@@ -102,9 +104,9 @@ struct ReplicaMap {
 pub(crate) async fn topics(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<ListQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent_with_metadata().await?;
     let readers = Readers::of(&observed.groups);
     let compare =
         |column: Column, (a, _): &(&TopicRow, &TopicInfo), (b, _): &(&TopicRow, &TopicInfo)| match column {
@@ -122,9 +124,9 @@ pub(crate) async fn topics(
 pub(crate) async fn groups(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<ListQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent_with_metadata().await?;
     Ok(Json(query.apply(&observed.groups, |row| row.summary.group_id.as_str(), compare_groups))
         .into_response())
 }
@@ -133,9 +135,9 @@ pub(crate) async fn groups(
 pub(crate) async fn replicas(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent_with_metadata().await?;
     Ok(Json(replica_map(&observed)).into_response())
 }
 
@@ -143,9 +145,9 @@ pub(crate) async fn replicas(
 pub(crate) async fn find(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<ListQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent_with_metadata().await?;
     let topics = observed.topics.iter().map(|row| ("topic", Cow::Borrowed(row.topic_name.as_str())));
     let groups = observed.groups.iter().map(|row| ("group", Cow::Borrowed(row.summary.group_id.as_str())));
     let brokers = observed.image.brokers.iter();

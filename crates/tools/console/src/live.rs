@@ -19,8 +19,8 @@ use tokio::{
 
 use crate::{
     Console,
+    login::Caller,
     observer::{Observed, Observer},
-    overview_api::observer,
 };
 
 /// The event stream for one browser.
@@ -37,9 +37,10 @@ struct Events {
 pub(crate) async fn stream(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
+    Caller { login, .. }: Caller,
     headers: HeaderMap,
 ) -> Result<Response, ProblemResponse> {
-    let observer = observer(&console, &headers)?;
+    let observer = console.observers.of(&login)?;
     observer.recent().await?;
     let mut latest = observer.subscribe();
     // Send the current state as the first event.

@@ -1,8 +1,13 @@
 //! [`Login`]: the credentials that are attached to a user's forwarded requests.
 
-use axum::http::{HeaderMap, HeaderValue, header};
+use axum::{
+    extract::FromRequestParts,
+    http::{Extensions, HeaderMap, HeaderValue, header, request::Parts},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use common::{PrincipalName, pool::Owner};
+use http_api::ErrorCode;
+use http_server::ProblemResponse;
 use kafka_client::UserCredentials;
 use transport::PasswordLogin;
 
@@ -18,6 +23,30 @@ pub(crate) fn owner_named(user: &str) -> Owner {
 /// The console has no permissions of its own. The processes of the cluster check each request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Login(Option<HeaderValue>);
+
+/// The sender of a request that has passed the gate. Handlers extract it.
+#[derive(Debug, Clone)]
+pub(crate) struct Caller {
+    pub(crate) login: Login,
+    /// The name in the login, if the cluster has verified it.
+    pub(crate) user: Option<String>,
+}
+
+impl Caller {
+    /// Fails for a route that needs no login.
+    pub(crate) fn of(request: &Extensions) -> Result<Self, ProblemResponse> {
+        let missing = || ProblemResponse::because(ErrorCode::Internal, "the route does not check the login");
+        request.get::<Self>().cloned().ok_or_else(missing)
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = ProblemResponse;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ProblemResponse> {
+        Self::of(&parts.extensions)
+    }
+}
 
 impl Login {
     /// Creates a login from a user name and a password or API token. Returns `None` if they cannot
@@ -52,12 +81,17 @@ impl Login {
         self.0.as_ref().map_or(0, HeaderValue::len)
     }
 
-    /// Returns the user that this login claims to be. Bearer tokens name none, and share one owner.
-    pub(crate) fn owner(&self) -> Owner {
-        match self.credentials() {
-            Some(UserCredentials::Password(login)) => owner_named(&login.user),
-            Some(UserCredentials::Bearer(_)) | None => Owner::User(PrincipalName::anonymous()),
+    /// Returns the user that this login claims to be. Bearer tokens name none.
+    pub(crate) fn user(&self) -> Option<String> {
+        match self.credentials()? {
+            UserCredentials::Password(login) => Some(login.user),
+            UserCredentials::Bearer(_) => None,
         }
+    }
+
+    /// Returns the owner for that user. All bearer tokens share one.
+    pub(crate) fn owner(&self) -> Owner {
+        self.user().map_or_else(|| Owner::User(PrincipalName::anonymous()), |user| owner_named(&user))
     }
 
     /// Returns the contents of the header, if it is valid.

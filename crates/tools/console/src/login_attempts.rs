@@ -74,9 +74,6 @@ impl LoginAttempts {
 
     /// Records the response from the cluster. A successful attempt does not count.
     pub(crate) fn end(&self, login: &Login, is_accepted: bool) {
-        if login.is_anonymous() {
-            return;
-        }
         let mut state = self.lock();
         let now = Instant::now();
         let hash = self.hasher.hash_one(login);
@@ -84,7 +81,7 @@ impl LoginAttempts {
             state.accepted.remove(&hash);
             return;
         }
-        if state.accepted.insert(hash, now + ACCEPTED_TIME).is_none() {
+        if state.accepted.insert(hash, now + ACCEPTED_TIME).is_none() && !login.is_anonymous() {
             state.end = state.end.and_then(|end| end.checked_sub(COST));
         }
         if state.accepted.len() > ACCEPTED_MAX {

@@ -8,7 +8,6 @@ use std::{io, iter, path::Path, sync::Arc};
 use axum::{
     Json,
     extract::State,
-    http::HeaderMap,
     response::{IntoResponse as _, Response},
 };
 use chrono::DateTime;
@@ -20,8 +19,9 @@ use http_server::{ProblemResponse, QueryParams};
 use itertools::Itertools as _;
 use local_cluster::log_files::{LogReader, list_processes, log_path};
 use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
 
-use crate::Console;
+use crate::{Console, login::Caller};
 
 /// How many bytes to read from the end of each file.
 const END_BYTES: u64 = 1 << 20;
@@ -30,16 +30,18 @@ const END_BYTES: u64 = 1 << 20;
 const LINES_MAX: u32 = 500;
 
 /// Query parameters of `GET /api/v1/logs`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct LogQuery {
     /// Return only lines from this process.
     process: Option<String>,
     /// Return only lines at this level or a more severe one.
     #[serde(default)]
+    #[param(inline)]
     level: LogLevel,
     /// Return only lines that contain this text. Ignores case.
-    #[serde(default)]
+    #[serde(default, with = "crate::search_text")]
     text: String,
     /// Return only lines up to this time, such as `2026-12-01T10:00:00Z`.
     until: Option<String>,
@@ -68,11 +70,11 @@ struct ProcessLine {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<LogQuery>,
-    request_headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
     let recent = query.for_process()?;
     let Some(directory) = console.logs.clone() else {
-        let logs = processes::read(&console, &request_headers, &query, &recent).await?;
+        let logs = processes::read(&console, &login, &query, &recent).await?;
         return Ok(Json(logs).into_response());
     };
     let logs = runtime::blocking::run(move || read(&directory, &query, &recent)).await.map_err(|error| {

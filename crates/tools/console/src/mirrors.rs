@@ -6,12 +6,9 @@
 use std::{sync::Arc, time::Duration};
 
 use access::{Operation, ResourceType};
-use axum::{
-    Json,
-    extract::State,
-    http::{HeaderMap, Method, StatusCode},
-};
-use futures_util::future::try_join_all;
+use axum::{Json, extract::State, http::StatusCode};
+use feature_state::schemas::mirroring::fills_registry;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{ErrorCode, Problem, kv::MIRROR_KEYS};
 use http_server::{JsonBody, NoQueryParams, PathParams, ProblemResponse};
 use kafka_client::{Address, Cluster, ForeignCluster};
@@ -19,14 +16,20 @@ use metadata_client::CallError;
 use mirror::{MirrorError, definition::MirrorDefinition, status::MirrorStatus, store::MirrorStore};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use utoipa::ToSchema;
 
 use crate::{
     Console,
+    login::Caller,
     user_clients::{ClusterUser, call_problem, kafka_options},
 };
 
 /// The maximum number of mirrors in a response. Each one needs connections to its source.
 const MIRRORS_MAX: usize = 50;
+
+/// The number of mirrors that are read at a time. Users choose the sources, and each source can
+/// send a response of the maximum size.
+const CONCURRENT_READS: usize = 8;
 
 /// How long to wait for the offsets of both clusters.
 const LAG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +54,7 @@ struct MirrorRow {
 }
 
 /// The body of `PATCH /api/v1/mirrors/{name}`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ChangeMirrorRequest {
     stopped: bool,
@@ -61,9 +64,9 @@ pub(crate) struct ChangeMirrorRequest {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<Json<MirrorList>, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::GET, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let store = MirrorStore::new(user.metadata.clone());
     // A list omits the keys that the user may not read, which would look like a cluster without
     // mirrors. A single key is refused instead, whether or not it exists.
@@ -74,7 +77,8 @@ pub(crate) async fn list(
     for (name, definition) in definitions.iter().take(MIRRORS_MAX) {
         rows.push(Box::pin(read(name, &definition.value, &store, target.as_ref())));
     }
-    let mirrors = try_join_all(rows).await.map_err(problem)?;
+    let mirrors: Vec<MirrorRow> =
+        stream::iter(rows).buffered(CONCURRENT_READS).try_collect().await.map_err(problem)?;
     Ok(Json(MirrorList { mirrors, total: definitions.len() }))
 }
 
@@ -102,10 +106,10 @@ async fn read(
 pub(crate) async fn change(
     State(console): State<Arc<Console>>,
     PathParams(name): PathParams<String>,
-    headers: HeaderMap,
+    caller: Caller,
     JsonBody(request): JsonBody<ChangeMirrorRequest>,
 ) -> Result<StatusCode, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::PATCH, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let store = MirrorStore::new(user.metadata.clone());
     let definition = find(&user, &store, &name).await?.ok_or_else(|| unknown(&name))?;
     store.set_stopped(&name, request.stopped, definition.external).await.map_err(problem)?;
@@ -117,14 +121,12 @@ pub(crate) async fn delete(
     State(console): State<Arc<Console>>,
     PathParams(name): PathParams<String>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<StatusCode, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::DELETE, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let store = MirrorStore::new(user.metadata.clone());
     let definition = find(&user, &store, &name).await?.ok_or_else(|| unknown(&name))?;
-    if definition.schemas.is_some()
-        && !store.schemas(&name).await.map_err(problem)?.is_some_and(|it| it.promoted)
-    {
+    if fills_registry(&store, &name, &definition).await.map_err(problem)? {
         let detail = format!(
             "mirror `{name}` fills the schema registry; run `dmq mirror stop {name} --delete`, which also lets \
              the registry accept new versions"

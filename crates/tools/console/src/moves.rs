@@ -1,13 +1,11 @@
 //! `/api/v1/moves`: drains brokers and rebalances the cluster, and shows all moves in progress.
 
-mod run;
-
 use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::{
     Json,
     extract::State,
-    http::{HeaderMap, Method, StatusCode},
+    http::StatusCode,
     response::{IntoResponse as _, Response},
 };
 use common::{BrokerId, limits::REASSIGNMENTS_PER_COMMAND_MAX};
@@ -22,12 +20,13 @@ use metadata_client::api;
 use replica_mover::{CopyProgress, DiskReader, Goal, MoveError, MovePlan, MoveReport, ReplicaMover};
 use serde::{Deserialize, Serialize};
 use settings::Quantity;
+use utoipa::ToSchema;
 
-pub(crate) use self::run::MoveRuns;
-use self::run::RunInfo;
 use crate::{
     Console,
-    user_clients::{ClusterUser, call_problem, kafka_problem},
+    login::Caller,
+    move_runs::{RunInfo, problem},
+    user_clients::{ClusterUser, call_problem},
 };
 
 /// The maximum number of moves in a response.
@@ -58,7 +57,7 @@ struct MoveRow {
 }
 
 /// The body of `POST /api/v1/moves`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct StartMovesRequest {
     /// The brokers to drain. Without this field, the cluster is rebalanced.
@@ -94,9 +93,9 @@ pub(crate) struct CanceledMoves {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<Json<MoveList>, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::GET, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     // Read first, so that a run that is complete never appears together with its last moves.
     let run = console.moves.current();
     let moving = read_moves(&user).await?;
@@ -133,12 +132,14 @@ async fn read_copies(
 /// `POST /api/v1/moves`: returns the plan, or starts to carry it out in the background.
 pub(crate) async fn start(
     State(console): State<Arc<Console>>,
-    headers: HeaderMap,
+    caller: Caller,
     JsonBody(request): JsonBody<StartMovesRequest>,
 ) -> Result<Response, ProblemResponse> {
     // A dry run changes nothing, so a read-only console allows it.
-    let method = if request.dry_run { Method::GET } else { Method::POST };
-    let user = ClusterUser::of(&console, &method, &headers).await?;
+    if !request.dry_run {
+        console.check_change()?;
+    }
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let throttle = request.bytes_per_second()?;
     if request.drain.as_ref().is_some_and(Vec::is_empty) {
         let detail = "`drain` is empty; list at least one broker, or omit it to rebalance the cluster";
@@ -149,6 +150,7 @@ pub(crate) async fn start(
     }
     let cluster = console.kafka_clients.of(&user).await?;
     let goal = request.drain.as_deref().map_or(Goal::Rebalance, Goal::Drain);
+    let _turn = console.moves.planning.acquire().await;
     let preview = preview(&user, &cluster, goal, throttle).await.map_err(problem)?;
     if request.dry_run {
         return Ok(Json(preview).into_response());
@@ -198,9 +200,9 @@ async fn check_permission(user: &ClusterUser) -> Result<(), Problem> {
 pub(crate) async fn cancel(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<Json<CanceledMoves>, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::DELETE, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     check_permission(&user).await?;
     // The run would take canceled moves for finished ones, and start the next batch.
     console.moves.stop(&user).await?;
@@ -225,16 +227,4 @@ pub(crate) async fn cancel(
     }
     outcome.refusals.truncate(ROWS_MAX);
     Ok(Json(outcome))
-}
-
-fn problem(error: MoveError) -> Problem {
-    match error {
-        MoveError::Call(error) => call_problem(error),
-        MoveError::Cluster(error) => kafka_problem(&error),
-        MoveError::UnknownBroker(_) => Problem::new(ErrorCode::UnknownBroker, error.to_string()),
-        MoveError::Impossible { .. } => Problem::new(ErrorCode::InvalidRequest, error.to_string()),
-        MoveError::Interrupted | MoveError::NotRestored(_) => {
-            Problem::new(ErrorCode::NotReady, error.to_string())
-        }
-    }
 }

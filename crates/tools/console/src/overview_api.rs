@@ -6,21 +6,20 @@ use std::sync::Arc;
 use axum::{
     Json,
     extract::State,
-    http::{HeaderMap, Method, header},
+    http::header,
     response::{IntoResponse as _, Response},
 };
-use http_api::{ErrorCode, Problem};
+use http_api::ErrorCode;
 use http_server::{NoQueryParams, ProblemResponse, QueryParams};
 use serde::Deserialize;
+use utoipa::IntoParams;
 
-use crate::{
-    Console,
-    observer::{Observer, TrendKind},
-};
+use crate::{Console, login::Caller, observer::TrendKind};
 
 /// Query parameters of `GET /api/v1/series`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct SeriesQuery {
     /// The start time in Unix milliseconds. Default: the oldest available time, one hour ago.
     #[serde(default)]
@@ -37,9 +36,9 @@ pub(crate) struct SeriesQuery {
 pub(crate) async fn get(
     State(console): State<Arc<Console>>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent().await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], observed.json.clone()).into_response())
 }
 
@@ -47,9 +46,9 @@ pub(crate) async fn get(
 pub(crate) async fn series(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<SeriesQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observer = observer(&console, &headers)?;
+    let observer = console.observers.of(&login)?;
     observer.recent().await?;
     let SeriesQuery { from, group, topic, broker } = query;
     let subjects = [(TrendKind::Group, group), (TrendKind::Topic, topic), (TrendKind::Broker, broker)];
@@ -62,9 +61,4 @@ pub(crate) async fn series(
             Err(ProblemResponse::because(ErrorCode::InvalidParameter, detail))
         }
     }
-}
-
-/// Returns the observer for the user who sent a read request.
-pub(crate) fn observer(console: &Console, headers: &HeaderMap) -> Result<Arc<Observer>, Problem> {
-    console.observers.of(&console.sessions.login(&Method::GET, headers)?)
 }

@@ -11,18 +11,20 @@ use access::{
     binding::{CLUSTER_NAME, WILDCARD},
     grant::{Activity, Grant, Scope, parse_principal},
 };
-use axum::{Json, extract::State, http::HeaderMap};
+use axum::{Json, extract::State};
 use common::PrincipalName;
 use http_api::{
     ErrorCode,
     acls::{AccessAnswer, AccessQuestion, AclList, AlterAclsRequest},
-    paths,
+    routes,
     users::UserInfo,
 };
 use http_server::{ProblemResponse, QueryParams};
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
 
-use crate::{Console, forward::read_json};
+use crate::{Console, forward::read_json, login::Caller};
 
 /// The maximum number of ACLs in a response.
 const ROWS_MAX: usize = 200;
@@ -31,13 +33,14 @@ const ROWS_MAX: usize = 200;
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Query parameters of `GET /api/v1/permissions`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct ListQuery {
     /// Returns only the ACLs that apply to this user, including those of its roles.
     user: Option<String>,
     /// Returns only the ACLs whose sentence contains all of these words.
-    #[serde(default)]
+    #[serde(default, with = "crate::search_text")]
     filter: String,
 }
 
@@ -62,17 +65,22 @@ struct PermissionRow {
 }
 
 /// Query parameters of `GET /api/v1/permissions/plan`: an activity, or else a single operation.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct PlanQuery {
     user: String,
+    #[param(inline)]
     permission: Permission,
+    #[param(inline)]
     activity: Option<Activity>,
     /// Separated by spaces or commas.
     #[serde(default)]
     topics: String,
     group: Option<String>,
+    #[param(inline)]
     operation: Option<Operation>,
+    #[param(inline)]
     resource_type: Option<ResourceType>,
     name: Option<String>,
     host: Option<String>,
@@ -90,13 +98,17 @@ pub(crate) struct Plan {
 }
 
 /// Query parameters of `GET /api/v1/permissions/why`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct WhyQuery {
     user: String,
+    #[param(inline)]
     operation: Operation,
+    #[param(inline)]
     resource_type: ResourceType,
     name: Option<String>,
+    #[param(value_type = Option<String>)]
     host: Option<IpAddr>,
 }
 
@@ -104,13 +116,13 @@ pub(crate) struct WhyQuery {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<ListQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Json<PermissionList>, ProblemResponse> {
-    let AclList { mut acls, authorization, super_users, .. } =
-        read_json(&console, &headers, paths::ACLS).await?;
+    let (AclList { mut acls, authorization, super_users, .. }, _memory) =
+        read_json(&console, &login, routes::LIST_ACLS.path).await?;
     if let Some(user) = &query.user {
         let user = PrincipalName::of_user(user).map_err(invalid)?;
-        let users: Vec<UserInfo> = read_json(&console, &headers, paths::USERS).await?;
+        let (users, _) = read_json::<Vec<UserInfo>>(&console, &login, routes::LIST_USERS.path).await?;
         let roles = users.into_iter().find(|it| it.name == user).map(|it| it.roles).unwrap_or_default();
         acls.retain(|acl| match &acl.principal {
             AclPrincipal::Everyone => true,
@@ -120,10 +132,11 @@ pub(crate) async fn list(
         });
     }
     let filter = query.filter.to_lowercase();
-    if !filter.is_empty() {
+    let words: Vec<&str> = filter.split_whitespace().unique().collect();
+    if !words.is_empty() {
         acls.retain(|acl| {
             let text = format!("{} {}", acl.principal, acl.sentence()).to_lowercase();
-            filter.split_whitespace().all(|word| text.contains(word))
+            words.iter().all(|word| text.contains(*word))
         });
     }
     let total = acls.len();
@@ -150,7 +163,6 @@ pub(crate) async fn plan(QueryParams(query): QueryParams<PlanQuery>) -> Result<J
     let host = query.host.unwrap_or_else(|| WILDCARD.to_owned());
     let grant = Grant { user: query.user, permission: query.permission, scope, host };
     let acls = grant.acls().map_err(invalid)?;
-    acls.iter().try_for_each(AclBinding::validate).map_err(invalid)?;
     Ok(Json(Plan {
         request: AlterAclsRequest::of(&acls, query.remove),
         sentences: acls.iter().map(AclBinding::sentence).collect(),
@@ -162,7 +174,7 @@ pub(crate) async fn plan(QueryParams(query): QueryParams<PlanQuery>) -> Result<J
 pub(crate) async fn why(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<WhyQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Json<AccessAnswer>, ProblemResponse> {
     let WhyQuery { user, operation, resource_type, name, host } = query;
     let AclPrincipal::User(user) = parse_principal(&user).map_err(invalid)? else {
@@ -170,8 +182,8 @@ pub(crate) async fn why(
     };
     let name = resource_name(resource_type, name)?;
     let host = host.unwrap_or(LOCALHOST);
-    let acls: AclList = read_json(&console, &headers, paths::ACLS).await?;
-    let users: Vec<UserInfo> = read_json(&console, &headers, paths::USERS).await?;
+    let (acls, _memory) = read_json::<AclList>(&console, &login, routes::LIST_ACLS.path).await?;
+    let (users, _) = read_json::<Vec<UserInfo>>(&console, &login, routes::LIST_USERS.path).await?;
     Ok(Json(acls.answer(&users, &AccessQuestion { user, operation, resource_type, name, host })))
 }
 

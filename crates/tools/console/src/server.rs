@@ -1,4 +1,4 @@
-//! The routes of the console, and the headers that restrict its pages.
+//! The handler of each route, and the headers that restrict the pages.
 
 use std::sync::Arc;
 
@@ -6,26 +6,25 @@ use auth::ClientSession;
 use axum::{
     Extension, Router,
     extract::{Request, State},
-    http::{HeaderName, HeaderValue, Method, StatusCode, header},
+    handler::Handler as _,
+    http::{HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{self, Next},
     response::{IntoResponse as _, Response},
-    routing::{delete, get, patch, post},
 };
-use http_api::{ErrorCode, paths};
-use http_server::{JsonBytesMax, ProblemResponse, method_not_allowed, path_not_found};
-use runtime::{
-    budget::Class,
-    connections::record_request,
-    metrics::{self, Metrics},
+use http_api::{
+    ErrorCode,
+    route::{Route, Server},
 };
+use http_server::{ProblemResponse, assert_complete, endpoint, method_not_allowed, path_not_found};
+use runtime::{budget::PoolCollector, metrics};
 
 use crate::{
     Console, assets, audit, drills, elections,
     explanations::{self, Subject},
-    forward, lists, live,
-    login::Login,
-    logs, mirrors, moves, overview_api, permissions, session_api, settings_api, tiers, timeline,
-    transactions,
+    forward, gate, lists, live,
+    login::Caller,
+    logs, mirrors, moves, overview_api, permissions, routes, session_api, settings_api, tiers, timeline,
+    topic_details, transactions,
 };
 
 /// The first segments of the paths that show a page.
@@ -82,87 +81,100 @@ const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-
 /// The hint for clients that request an unknown path.
 const START_PAGE: &str = "the console's start page is `/`";
 
-/// The maximum size of a body that the console itself parses, in bytes. A login needs the most.
-const BODY_BYTES_MAX: usize = 64 << 10;
-
-pub(crate) fn router(console: Arc<Console>, pools: Metrics) -> Router {
-    let encode = move || async move { ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], pools.encode()) };
-    Router::new()
-        .route(paths::METRICS, get(encode))
-        .route(
-            "/api/v1/session",
-            get(session_api::describe).post(session_api::log_in).delete(session_api::log_out),
-        )
-        .route("/api/v1/overview", get(overview_api::get))
-        .route("/api/v1/series", get(overview_api::series))
-        .route(paths::RAFT_EVENTS, get(elections::get))
-        .route("/api/v1/live", get(live::stream))
-        .route("/api/v1/lists/topics", get(lists::topics))
-        .route("/api/v1/lists/groups", get(lists::groups))
-        .route("/api/v1/lists/partitions", get(crate::topic_details::partitions))
-        .route("/api/v1/lists/replicas", get(lists::replicas))
-        .route("/api/v1/lists/audit", get(audit::list))
-        .route("/api/v1/permissions", get(permissions::list))
-        .route("/api/v1/permissions/plan", get(permissions::plan))
-        .route("/api/v1/permissions/why", get(permissions::why))
-        .route("/api/v1/timeline", get(timeline::get))
-        .route("/api/v1/settings", get(settings_api::get))
-        .route("/api/v1/settings/names", get(settings_api::names))
-        .route("/api/v1/find", get(lists::find))
-        .route("/api/v1/drills", get(drills::list).post(drills::start))
-        .route("/api/v1/drills/{id}", delete(drills::stop))
-        .route("/api/v1/moves", get(moves::list).post(moves::start).delete(moves::cancel))
-        .route("/api/v1/transactional-ids", get(transactions::list))
-        .route("/api/v1/transactional-ids/{id}/abort", post(transactions::abort))
-        .route("/api/v1/mirrors", get(mirrors::list))
-        .route("/api/v1/mirrors/{name}", patch(mirrors::change).delete(mirrors::delete))
-        .route("/api/v1/tiers", get(tiers::list))
-        .route("/api/v1/logs", get(logs::list))
-        .route("/assets/{hash}/{name}", get(assets::get))
-        .fallback(serve_other)
+pub(crate) fn router(console: Arc<Console>, pools: Arc<PoolCollector>) -> Router {
+    let encode = move || async move {
+        let mut scrape = metrics::scrape_process();
+        pools.write_metrics(&mut scrape);
+        ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], scrape.finish())
+    };
+    let endpoints = vec![
+        endpoint(&routes::PAGE, page),
+        endpoint(&routes::ASSET, assets::get).with_state(Arc::clone(&console.assets)),
+        endpoint(&routes::METRICS, encode),
+        endpoint(&routes::SESSION, session_api::describe),
+        endpoint(&routes::LOG_IN, session_api::log_in),
+        endpoint(&routes::LOG_OUT, session_api::log_out),
+        endpoint(&routes::OVERVIEW, overview_api::get),
+        endpoint(&routes::LIVE, live::stream),
+        endpoint(&routes::SERIES, overview_api::series),
+        endpoint(&routes::TOPICS, lists::topics),
+        endpoint(&routes::GROUPS, lists::groups),
+        endpoint(&routes::PARTITIONS, topic_details::partitions),
+        endpoint(&routes::REPLICAS, lists::replicas),
+        endpoint(&routes::FIND, lists::find),
+        endpoint(&routes::ELECTIONS, elections::get),
+        endpoint(&routes::TIMELINE, timeline::get),
+        endpoint(&routes::LOGS, logs::list),
+        endpoint(&routes::AUDIT, audit::list),
+        endpoint(&routes::PERMISSIONS, permissions::list),
+        endpoint(&routes::PLAN_GRANT, permissions::plan),
+        endpoint(&routes::EXPLAIN_ACCESS, permissions::why),
+        endpoint(&routes::SETTINGS, settings_api::get),
+        endpoint(&routes::SETTING_NAMES, settings_api::names),
+        endpoint(&routes::DRILLS, drills::list).with_state(Arc::clone(&console.drills)),
+        endpoint(&routes::START_DRILL, drills::start).with_state(Arc::clone(&console.drills)),
+        endpoint(&routes::STOP_DRILL, drills::stop).with_state(Arc::clone(&console.drills)),
+        endpoint(&routes::MOVES, moves::list),
+        endpoint(&routes::START_MOVES, moves::start),
+        endpoint(&routes::CANCEL_MOVES, moves::cancel),
+        endpoint(&routes::TRANSACTIONS, transactions::list),
+        endpoint(&routes::ABORT_TRANSACTION, transactions::abort),
+        endpoint(&routes::MIRRORS, mirrors::list),
+        endpoint(&routes::CHANGE_MIRROR, mirrors::change),
+        endpoint(&routes::DELETE_MIRROR, mirrors::delete),
+        endpoint(&routes::TIERS, tiers::list),
+    ];
+    assert_complete(routes::own_routes(), &endpoints);
+    let gate = middleware::from_fn_with_state(Arc::clone(&console), gate::enforce);
+    http_server::router(endpoints, gate.clone())
+        .fallback(serve_other.layer(gate).layer(middleware::from_fn(find_route)))
         .method_not_allowed_fallback(method_not_allowed)
         .with_state(Arc::clone(&console))
-        .layer(Extension(JsonBytesMax(BODY_BYTES_MAX)))
-        .layer(middleware::from_fn_with_state(Arc::clone(&console), identify))
         .layer(middleware::from_fn_with_state(console, ignore_exposed_logins))
         .layer(middleware::from_fn(restrict_pages))
 }
 
-/// Forwards API requests to the cluster, and returns the HTML page for all other paths.
-async fn serve_other(State(console): State<Arc<Console>>, request: Request) -> Response {
+/// Attaches the row of a forwarded request or of a page, and refuses all other requests.
+async fn find_route(mut request: Request, next: Next) -> Result<Response, ProblemResponse> {
     let path = request.uri().path();
-    if path.starts_with("/api/") {
-        let subject = Subject::of(request.method(), request.uri());
-        let forwarded = match subject {
-            Some(subject) => explanations::get(&console, subject, request).await,
-            None => forward::forward(&console, request).await,
-        };
-        return forwarded.unwrap_or_else(|problem| ProblemResponse::from(problem).into_response());
-    }
-    let page = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-    if PAGES.contains(&page) && matches!(*request.method(), Method::GET | Method::HEAD) {
-        let is_live = request.uri().query().is_none();
-        let list = PRELOADED_LISTS.into_iter().find(|(list, _)| is_live && *list == path);
-        let mut response = console.assets.page().await;
-        if let Some((_, link)) = list {
-            response.headers_mut().insert(header::LINK, HeaderValue::from_static(link));
-        }
-        return response;
-    }
-    path_not_found(request.uri(), START_PAGE).into_response()
+    let first_segment = path.trim_start_matches('/').split('/').next().unwrap_or_default();
+    let route: &'static Route = if path.starts_with("/api/") {
+        forward::resolve(&mut request)?
+    } else if PAGES.contains(&first_segment) && matches!(*request.method(), Method::GET | Method::HEAD) {
+        &routes::PAGE
+    } else {
+        return Ok(path_not_found(request.uri(), START_PAGE).into_response());
+    };
+    request.extensions_mut().insert(route);
+    Ok(next.run(request).await)
 }
 
-/// Records the client that pays for a request: its verified user, or else its network.
-async fn identify(State(console): State<Arc<Console>>, request: Request, next: Next) -> Response {
-    let user = match Login::of(request.headers()) {
-        Some(login) => console.login_attempts.is_accepted(&login).then(|| login.owner()),
-        None => console.sessions.find(request.headers()).map(|session| session.owner),
-    };
-    let network = || request.extensions().get::<Arc<ClientSession>>().map(|client| client.owner());
-    if let Some(owner) = user.or_else(network) {
-        record_request(&owner, Class::Ordinary);
+/// Serves a row that [`find_route`] has attached.
+async fn serve_other(
+    State(console): State<Arc<Console>>,
+    Extension(route): Extension<&'static Route>,
+    uri: Uri,
+    request: Request,
+) -> Result<Response, ProblemResponse> {
+    if route.server == Server::Console {
+        return Ok(page(State(console), uri).await);
     }
-    next.run(request).await
+    let Caller { login, .. } = Caller::of(request.extensions())?;
+    let subject = Subject::of(request.method(), &uri);
+    Ok(match subject {
+        Some(subject) => explanations::get(&console, route, &login, subject, request).await?,
+        None => forward::forward(&console, route, &login, request).await?,
+    })
+}
+
+async fn page(State(console): State<Arc<Console>>, uri: Uri) -> Response {
+    let is_live = uri.query().is_none();
+    let list = PRELOADED_LISTS.into_iter().find(|(list, _)| is_live && *list == uri.path());
+    let mut response = console.assets.page().await;
+    if let Some((_, link)) = list {
+        response.headers_mut().insert(header::LINK, HeaderValue::from_static(link));
+    }
+    response
 }
 
 /// Ignores credentials that arrived over an insecure connection. The cluster's processes apply the

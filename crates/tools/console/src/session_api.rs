@@ -9,9 +9,10 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse as _, Response},
 };
-use http_api::{ControllerInfo, ErrorCode, Problem, paths};
+use http_api::ErrorCode;
 use http_server::{JsonBody, ProblemResponse};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::{Console, login::Login};
 
@@ -31,7 +32,7 @@ struct SessionInfo {
 }
 
 /// The body of a login.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct LogInRequest {
     /// The name without `User:`.
@@ -44,7 +45,7 @@ pub(crate) struct LogInRequest {
 pub(crate) async fn describe(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
     let session = console.sessions.find(&headers);
     let login = session.as_ref().map(|session| session.login.clone()).unwrap_or_default();
-    let checked = check(&console, &login).await;
+    let checked = console.verify(&login).await;
     let must_log_in = matches!(&checked, Err(problem) if problem.code == ErrorCode::NotAuthenticated);
     let info = SessionInfo {
         user: session.filter(|_| !must_log_in).map(|session| session.user),
@@ -70,10 +71,7 @@ pub(crate) async fn log_in(
     let login = Login::basic(&request.user, &request.password).ok_or_else(|| {
         ProblemResponse::because(ErrorCode::InvalidRequest, "`user`: the name must not contain a colon")
     })?;
-    console.login_attempts.begin(&login).await;
-    let checked = check(&console, &login).await;
-    console.login_attempts.end(&login, checked.is_ok());
-    checked?;
+    console.verify(&login).await?;
     let cookie = console.sessions.start(request.user, login);
     Ok((StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response())
 }
@@ -86,9 +84,4 @@ pub(crate) async fn log_out(State(console): State<Arc<Console>>, headers: Header
     }
     let cookie = console.sessions.end(&headers);
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response()
-}
-
-/// Verifies a login by sending a request that any authenticated user may send.
-async fn check(console: &Console, login: &Login) -> Result<ControllerInfo, Problem> {
-    console.upstream.get_metadata(login, paths::CONTROLLER).await.map_err(Problem::from)
 }

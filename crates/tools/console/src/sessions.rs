@@ -16,6 +16,7 @@ use std::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use common::pool::{Owner, PoolUsage, Shares};
 use http_api::{ErrorCode, Problem};
+use runtime::memory::MemoryShare;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -35,11 +36,8 @@ const SESSION_TIME: Duration = Duration::from_secs(12 * 3600);
 /// The memory of a session is rounded up to a multiple of this, in bytes.
 const SESSION_BYTES: usize = 4 << 10;
 
-/// The maximum number of sessions of ordinary size. At the limit, a new session evicts the oldest
-/// one of the user with the most.
-const SESSIONS_MAX: usize = 1_000;
-
-/// All sessions, keyed by id.
+/// All sessions, keyed by id. If their memory is full, a new session evicts the oldest one of the
+/// user with the most.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     open: Mutex<BTreeMap<String, Session>>,
@@ -74,7 +72,7 @@ impl Sessions {
         for session in open.values().chain([&session]) {
             shares.charge(&session.owner, session.bytes());
         }
-        while shares.used() > SESSIONS_MAX * SESSION_BYTES {
+        while shares.used() > MemoryShare::ConsoleSessions.bytes() {
             let first = open.iter().max_by_key(|(_, it)| (shares.held(&it.owner), Reverse(it.ends_at)));
             let Some(id) = first.map(|(id, _)| id.clone()) else { break };
             if let Some(evicted) = open.remove(&id) {
@@ -94,7 +92,7 @@ impl Sessions {
         }
         PoolUsage {
             refusals: self.evictions.load(Ordering::Relaxed),
-            ..shares.usage(SESSIONS_MAX * SESSION_BYTES)
+            ..shares.usage(MemoryShare::ConsoleSessions.bytes())
         }
     }
 
@@ -199,7 +197,7 @@ mod tests {
         let of_alice = sessions.start("alice".to_owned(), Login::default());
         tokio::time::advance(Duration::from_secs(1)).await;
         let large = Login::basic("mallory", &"x".repeat(40_000)).unwrap();
-        for _ in 0..SESSIONS_MAX {
+        for _ in 0..MemoryShare::ConsoleSessions.count(SESSION_BYTES) {
             sessions.start("mallory".to_owned(), large.clone());
         }
         assert!(sessions.find(&headers(&[(header::COOKIE, &of_alice)])).is_some());
@@ -212,7 +210,8 @@ mod tests {
         let start = |number: usize| sessions.start(number.to_string(), Login::default());
         let first = start(0);
         tokio::time::advance(Duration::from_secs(1)).await;
-        let rest: Vec<HeaderValue> = (1..=SESSIONS_MAX).map(start).collect();
+        let rest: Vec<HeaderValue> =
+            (1..=MemoryShare::ConsoleSessions.count(SESSION_BYTES)).map(start).collect();
         assert!(sessions.find(&headers(&[(header::COOKIE, &first)])).is_none());
         assert!(sessions.find(&headers(&[(header::COOKIE, rest.last().unwrap())])).is_some());
     }

@@ -2,18 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::{
-    Json,
-    extract::State,
-    http::{HeaderMap, Method},
-};
-use common::{BrokerId, BrokerStatus, Partition, TopicName};
+use axum::{Json, extract::State};
+use common::{BrokerId, BrokerStatus, TopicName};
 use explain::effective_settings::{BrokerLayers, EffectiveValue, has_effect_on_topics, value_text};
 use futures_util::future::join_all;
 use http_api::{
     BrokerInfo, ErrorCode, Problem, TopicInfo,
     broker_configs::{BrokerConfigsInfo, StartupSettings},
-    paths,
+    routes,
 };
 use http_server::{NoQueryParams, ProblemResponse, QueryParams};
 use itertools::Itertools as _;
@@ -24,17 +20,25 @@ use settings::{
     broker_config::{self, UpdateMode},
     topic_config,
 };
+use utoipa::IntoParams;
 
-use crate::{Console, login::Login, upstream::READ_TIMEOUT};
+use crate::{
+    Console,
+    login::{Caller, Login},
+    upstream::READ_TIMEOUT,
+};
 
 /// Number of brokers that are queried concurrently.
 const CONCURRENT_BROKERS: usize = 16;
 
 /// Without a parameter, the request is for the cluster.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct SettingsQuery {
+    #[param(inline)]
     topic: Option<TopicName>,
+    #[param(inline)]
     broker: Option<BrokerId>,
 }
 
@@ -95,23 +99,23 @@ pub(crate) async fn names(_: NoQueryParams) -> Json<serde_json::Value> {
 
 pub(crate) async fn get(
     State(console): State<Arc<Console>>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
     QueryParams(query): QueryParams<SettingsQuery>,
 ) -> Result<Json<SettingList>, ProblemResponse> {
-    let login = console.sessions.login(&Method::GET, &headers)?;
     let (settings, sources) = match (query.topic, query.broker) {
         (Some(_), Some(_)) => {
             let detail = "query: use either `topic` or `broker`";
             return Err(Problem::new(ErrorCode::InvalidParameter, detail).with("parameter", "broker").into());
         }
         (Some(name), None) => {
-            let topic: TopicInfo = console.read_metadata(&login, &api::topic(name.as_str()).path).await?;
+            let topic: TopicInfo =
+                console.upstream.get_metadata(&login, &api::topic(name.as_str()).path).await?;
             let has_replica = |id| topic.partitions.iter().any(|partition| partition.replicas.contains(&id));
             let sources = read_sources(&console, &login, has_replica).await?;
             (sources.topic_rows(&topic), sources)
         }
         (None, Some(id)) => {
-            let _: BrokerInfo = console.read_metadata(&login, &api::broker(id).path).await?;
+            let _: BrokerInfo = console.upstream.get_metadata(&login, &api::broker(id).path).await?;
             let sources = read_sources(&console, &login, |other| other == id).await?;
             (sources.broker_rows(true), sources)
         }
@@ -128,8 +132,10 @@ async fn read_sources(
     login: &Login,
     is_selected: impl Fn(BrokerId) -> bool,
 ) -> Result<Sources, Problem> {
-    let cluster: BrokerConfigsInfo = console.read_metadata(login, paths::BROKER_CONFIGS).await?;
-    let mut brokers: Vec<BrokerInfo> = console.read_metadata(login, paths::BROKERS).await?;
+    let cluster: BrokerConfigsInfo =
+        console.upstream.get_metadata(login, routes::GET_CLUSTER_BROKER_CONFIGS.path).await?;
+    let mut brokers: Vec<BrokerInfo> =
+        console.upstream.get_metadata(login, routes::LIST_BROKERS.path).await?;
     brokers.retain(|broker| is_selected(broker.broker_id));
     let shared = BrokerLayers { cluster: cluster.configs, ..BrokerLayers::default() };
     let mut sources = Sources { shared, ..Sources::default() };
@@ -153,18 +159,19 @@ async fn read_broker(
     broker: &BrokerInfo,
 ) -> Result<(Configs, Option<Configs>), Problem> {
     let path = api::broker_configs(Some(broker.broker_id)).path;
-    let stored: BrokerConfigsInfo = console.read_metadata(login, &path).await?;
+    let stored: BrokerConfigsInfo = console.upstream.get_metadata(login, &path).await?;
     if broker.status == BrokerStatus::Offline {
         return Ok((stored.configs, None));
     }
     let url = broker.url();
-    let startup = console.upstream.get::<StartupSettings>(login, &url, paths::STORAGE_SETTINGS, READ_TIMEOUT);
+    let startup =
+        console.upstream.get::<StartupSettings>(login, &url, routes::STARTUP_SETTINGS.path, READ_TIMEOUT);
     Ok((stored.configs, startup.await.ok().map(|startup| startup.configs)))
 }
 
 impl Sources {
     fn topic_rows(&self, topic: &TopicInfo) -> Vec<SettingRow> {
-        let replicas = topic.partitions.iter().map(Partition::settled_replicas).min().unwrap_or(1);
+        let replicas = topic.summary().replication_factor.unwrap_or(1);
         let settings = topic_config::SETTINGS.iter().filter(|setting| has_effect_on_topics(setting.name));
         let row = |setting| {
             self.row(setting, &topic.configs, |layers| layers.topic_value(setting, &topic.configs, replicas))

@@ -2,27 +2,25 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
-use axum::{
-    Json,
-    extract::State,
-    http::{HeaderMap, Method},
-};
-use common::{BrokerId, TopicId, TopicName};
+use axum::{Json, extract::State};
+use common::{BrokerId, TopicId, TopicName, pool::Charge};
 use futures_util::future::{join, join_all};
 use http_api::{
-    BrokerInfo, Problem, StorageStatus, TopicInfo, health::Readiness, paths, storage::TierStatus,
+    BrokerInfo, Problem, StorageStatus, TopicInfo, health::Readiness, routes, storage::TierStatus,
 };
 use http_server::{ProblemResponse, QueryParams};
 use kafka_client::disk_usage::partition_sizes;
-use metadata_client::api;
 use replica_mover::DiskReader;
 use serde::{Deserialize, Serialize};
 use settings::TopicConfig;
+use utoipa::IntoParams;
 
 use crate::{
     Console,
+    forward::read_json,
+    login::Caller,
     upstream::{READ_TIMEOUT, UpstreamError},
-    user_clients::{ClusterUser, call_problem},
+    user_clients::ClusterUser,
 };
 
 /// The maximum number of topics in a response.
@@ -32,11 +30,12 @@ const ROWS_MAX: usize = 100;
 const TIER_CHECK: &str = "tier";
 
 /// The query of `GET /api/v1/tiers`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct TiersQuery {
     /// Returns only the topics whose names contain this text, in any case.
-    #[serde(default)]
+    #[serde(default, with = "crate::search_text")]
     filter: String,
 }
 
@@ -77,7 +76,7 @@ struct TierProblem {
 /// The response of one broker.
 struct BrokerTiers {
     broker_id: BrokerId,
-    status: Result<StorageStatus, UpstreamError>,
+    status: Result<(StorageStatus, Charge), UpstreamError>,
     problem: Option<String>,
 }
 
@@ -85,12 +84,13 @@ struct BrokerTiers {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<TiersQuery>,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<Json<TierList>, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::GET, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let requests: Vec<_> = user.online_brokers().into_iter().map(|it| ask(&console, &user, it)).collect();
     let (sizes, problems) = sum_up(join_all(requests).await)?;
-    let mut topics = user.metadata.call(&api::topics()).await.map_err(call_problem)?;
+    let (mut topics, _memory) =
+        read_json::<Vec<TopicInfo>>(&console, &user.login, routes::LIST_TOPICS.path).await?;
     let filter = query.filter.to_lowercase();
     topics.retain(|it| is_tiered(it, &sizes) && it.topic_name.as_str().to_lowercase().contains(&filter));
     let size_of = |topic: &TopicInfo| sizes.get(&topic.topic_id).copied();
@@ -112,9 +112,8 @@ async fn ask(console: &Console, user: &ClusterUser, broker: &BrokerInfo) -> Brok
     let upstream = &console.upstream;
     let login = &user.login;
     let url = broker.url();
-    let status = upstream.get(login, &url, paths::STORAGE_STATUS, READ_TIMEOUT);
-    let (status, readiness) =
-        join(status, upstream.fetch(login, &url, paths::READYZ, None, READ_TIMEOUT)).await;
+    let status = upstream.get_charged(login, &url, routes::STORAGE_STATUS.path, READ_TIMEOUT);
+    let (status, readiness) = join(status, upstream.fetch(login, &url, routes::READYZ.path)).await;
     let readiness = readiness.ok().and_then(|response| response.json::<Readiness>().ok());
     let check = readiness.and_then(|it| it.checks.into_iter().find(|check| check.name == TIER_CHECK));
     BrokerTiers { broker_id: broker.broker_id, status, problem: check.map(|check| check.detail) }
@@ -128,7 +127,7 @@ fn sum_up(brokers: Vec<BrokerTiers>) -> Result<(BTreeMap<TopicId, TierStatus>, V
     for BrokerTiers { broker_id, status, problem } in brokers {
         problems.extend(problem.map(|text| TierProblem { broker_id, text }));
         match status {
-            Ok(status) => {
+            Ok((status, _memory)) => {
                 for replica in status.partitions {
                     let Some(tier) = replica.tier else { continue };
                     let sum = sizes.entry(replica.topic_id).or_default();

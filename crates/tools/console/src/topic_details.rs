@@ -6,17 +6,17 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 use axum::{
     Json,
     extract::State,
-    http::HeaderMap,
     response::{IntoResponse as _, Response},
 };
 use http_api::TopicInfo;
 use http_server::{ProblemResponse, QueryParams};
 use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
 
 use crate::{
     Console,
+    login::Caller,
     observer::{GroupRow, TopicRow, logs_of},
-    overview_api::observer,
 };
 
 /// The maximum number of groups that are named for a topic.
@@ -96,8 +96,9 @@ impl<'a> TopicDetails<'a> {
 }
 
 /// Query parameters of `GET /api/v1/lists/partitions`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct PartitionsQuery {
     topic: String,
 }
@@ -106,8 +107,8 @@ pub(crate) struct PartitionsQuery {
 pub(crate) async fn partitions(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<PartitionsQuery>,
-    headers: HeaderMap,
+    Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
-    let observed = observer(&console, &headers)?.recent().await?;
+    let observed = console.observers.of(&login)?.recent_with_metadata().await?;
     Ok(Json(logs_of(&query.topic, &observed.counters)).into_response())
 }

@@ -3,11 +3,7 @@
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use access::{Operation, ResourceType};
-use axum::{
-    Json,
-    extract::State,
-    http::{HeaderMap, Method, StatusCode},
-};
+use axum::{Json, extract::State, http::StatusCode};
 use http_api::{ErrorCode, Problem};
 use http_server::{NoQueryParams, PathParams, ProblemResponse, QueryParams};
 use kafka_client::{
@@ -17,9 +13,11 @@ use kafka_client::{
 use runtime::clock;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use utoipa::IntoParams;
 
 use crate::{
     Console,
+    login::Caller,
     user_clients::{ClusterUser, kafka_problem},
 };
 
@@ -33,11 +31,12 @@ const ROWS_MAX: usize = 100;
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The query of `GET /api/v1/transactional-ids`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub(crate) struct TransactionsQuery {
     /// Returns only the ids that contain this text, in any case.
-    #[serde(default)]
+    #[serde(default, with = "crate::search_text")]
     filter: String,
 }
 
@@ -84,9 +83,9 @@ fn is_open(state: &str) -> bool {
 pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     QueryParams(query): QueryParams<TransactionsQuery>,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<Json<TransactionList>, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::GET, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let cluster = console.kafka_clients.of(&user).await?;
     let list = Box::pin(read(&cluster, &query.filter.to_lowercase())).await;
     Ok(Json(list.map_err(|error| kafka_problem(&error))?))
@@ -147,9 +146,9 @@ pub(crate) async fn abort(
     State(console): State<Arc<Console>>,
     PathParams(id): PathParams<String>,
     _: NoQueryParams,
-    headers: HeaderMap,
+    caller: Caller,
 ) -> Result<StatusCode, ProblemResponse> {
-    let user = ClusterUser::of(&console, &Method::POST, &headers).await?;
+    let user = ClusterUser::of(&console.upstream, caller).await?;
     let cluster = console.kafka_clients.of(&user).await?;
     let problem = |error: &ClusterError| match error {
         ClusterError::Refused {

@@ -5,26 +5,31 @@ use std::{
     time::Duration,
 };
 
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::{
+    body::Body,
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
+};
 use bytes::Bytes;
-use common::BrokerStatus;
+use common::{
+    BrokerStatus,
+    pool::{Charge, Owner},
+};
 use futures_util::future::BoxFuture;
-use http_api::{BrokerInfo, ErrorCode, Problem, headers, paths};
+use http_api::{BrokerInfo, ErrorCode, Problem, headers, routes};
+use http_server::ProblemResponse;
 use metadata_client::{ForwardClient, ForwardRequest, HttpError, HttpResponse, survey::SurveyClient};
+use runtime::clock;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use transport::Tls;
 
-use crate::login::Login;
+use crate::{login::Login, read_memory::ReadMemory};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The default timeout for the console's own requests.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The maximum size of a response that the console reads. 100,000 partitions take about 20 MB.
-const READ_BYTES_MAX: usize = 256 << 20;
 
 /// How long the list of brokers is cached.
 const BROKERS_AGE_MAX: Duration = Duration::from_secs(2);
@@ -57,8 +62,18 @@ impl From<UpstreamError> for Problem {
     fn from(error: UpstreamError) -> Self {
         match error {
             UpstreamError::Refused(problem) => *problem,
+            UpstreamError::NoResponse(error @ HttpError::BodyTooLarge { .. }) => Self::new(
+                ErrorCode::Overloaded,
+                format!("{error}; retry later, or give the console more memory"),
+            ),
             error => Self::new(ErrorCode::NotReady, error.to_string()),
         }
+    }
+}
+
+impl From<UpstreamError> for ProblemResponse {
+    fn from(error: UpstreamError) -> Self {
+        Problem::from(error).into()
     }
 }
 
@@ -66,6 +81,7 @@ impl From<UpstreamError> for Problem {
 #[derive(Debug, Clone)]
 pub(crate) struct Upstream {
     client: ForwardClient,
+    memory: ReadMemory,
     nodes: Arc<[String]>,
     known: Arc<Mutex<KnownProcesses>>,
 }
@@ -87,7 +103,16 @@ impl Upstream {
     /// certificates used to verify them.
     pub(crate) fn new(nodes: Vec<String>, tls: Option<Arc<Tls>>) -> Self {
         let client = ForwardClient::new(CONNECT_TIMEOUT, tls);
-        Self { client, nodes: nodes.into(), known: Arc::default() }
+        Self { client, memory: ReadMemory::default(), nodes: nodes.into(), known: Arc::default() }
+    }
+
+    /// Returns a handle for the background tasks of a user.
+    pub(crate) fn charged_to(&self, owner: Owner) -> Self {
+        Self { memory: self.memory.charged_to(owner), ..self.clone() }
+    }
+
+    pub(crate) fn memory(&self) -> &ReadMemory {
+        &self.memory
     }
 
     /// Returns the client for forwarded requests.
@@ -160,7 +185,7 @@ impl Upstream {
             known.brokers_read_at.is_some_and(|time| time.elapsed() < BROKERS_AGE_MAX)
         };
         if !self.with_known(|known| is_new(known)) {
-            let brokers: Vec<BrokerInfo> = self.get_metadata(login, paths::BROKERS).await?;
+            let brokers: Vec<BrokerInfo> = self.get_metadata(login, routes::LIST_BROKERS.path).await?;
             self.set_brokers(&brokers);
         }
         Ok(self.with_known(|known| known.brokers.clone()))
@@ -195,8 +220,19 @@ impl Upstream {
         path: &str,
         limit: Duration,
     ) -> Result<T, UpstreamError> {
-        let response = self.fetch(login, base_url, path, None, limit).await?;
-        parse(base_url, &response)
+        Ok(self.get_charged(login, base_url, path, limit).await?.0)
+    }
+
+    /// Like [`get`](Self::get), for a large value that is kept. Keep the charge with it.
+    pub(crate) async fn get_charged<T: DeserializeOwned>(
+        &self,
+        login: &Login,
+        base_url: &str,
+        path: &str,
+        limit: Duration,
+    ) -> Result<(T, Charge), UpstreamError> {
+        let (response, memory) = self.exchange(login, base_url, path, None, limit).await?;
+        Ok((parse(base_url, &response)?, memory))
     }
 
     /// Reads JSON that has an `ETag`. Returns `None` if the tag is unchanged.
@@ -206,14 +242,14 @@ impl Upstream {
         base_url: &str,
         path: &str,
         tag: Option<HeaderValue>,
-    ) -> Result<Option<(T, Option<HeaderValue>)>, UpstreamError> {
+    ) -> Result<Option<(T, Charge, Option<HeaderValue>)>, UpstreamError> {
         let condition = tag.map(|tag| (header::IF_NONE_MATCH, tag));
-        let response = self.fetch(login, base_url, path, condition, READ_TIMEOUT).await?;
+        let (response, memory) = self.exchange(login, base_url, path, condition, READ_TIMEOUT).await?;
         if response.status == StatusCode::NOT_MODIFIED {
             return Ok(None);
         }
         let value = parse(base_url, &response)?;
-        Ok(Some((value, response.headers.get(header::ETAG).cloned())))
+        Ok(Some((value, memory, response.headers.get(header::ETAG).cloned())))
     }
 
     /// Sends a `GET` request and reads the response, regardless of its status.
@@ -222,13 +258,29 @@ impl Upstream {
         login: &Login,
         base_url: &str,
         path: &str,
+    ) -> Result<HttpResponse, HttpError> {
+        Ok(self.exchange(login, base_url, path, None, READ_TIMEOUT).await?.0)
+    }
+
+    async fn exchange(
+        &self,
+        login: &Login,
+        base_url: &str,
+        path: &str,
         additional: Option<(HeaderName, HeaderValue)>,
         limit: Duration,
-    ) -> Result<HttpResponse, HttpError> {
+    ) -> Result<(HttpResponse, Charge), HttpError> {
         let mut headers: HeaderMap = additional.into_iter().collect();
         login.add_to(&mut headers);
-        let request = ForwardRequest::new(Method::GET, format!("{base_url}{path}"), headers, Bytes::new());
-        self.client.read(request, limit, READ_BYTES_MAX).await
+        let url = format!("{base_url}{path}");
+        let request = ForwardRequest::new(Method::GET, url.as_str(), headers, Bytes::new());
+        let reading = Box::pin(async {
+            let (head, body) = self.client.send(request).await?.into_parts();
+            let (body, memory) = self.memory.read(Body::new(body), &url).await?;
+            Ok((HttpResponse { status: head.status, headers: head.headers, body }, memory))
+        });
+        let result = timeout(limit, reading).await;
+        result.unwrap_or_else(|_| Err(HttpError::Timeout { url, timeout_ms: clock::as_ms(limit) }))
     }
 
     pub(crate) fn as_user<'a>(&'a self, login: &'a Login) -> impl SurveyClient {
@@ -244,7 +296,7 @@ struct UserSurvey<'a>(&'a Upstream, &'a Login);
 
 impl SurveyClient for UserSurvey<'_> {
     fn get<'a>(&'a self, base_url: &'a str, path: &'a str) -> BoxFuture<'a, Result<HttpResponse, HttpError>> {
-        Box::pin(self.0.fetch(self.1, base_url, path, None, READ_TIMEOUT))
+        Box::pin(self.0.fetch(self.1, base_url, path))
     }
 }
 

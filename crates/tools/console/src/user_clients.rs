@@ -7,18 +7,21 @@ use std::{
 };
 
 use access::{Operation, ResourceType};
-use axum::http::{HeaderMap, Method};
 use common::BrokerStatus;
-use http_api::{BrokerInfo, ErrorCode, Problem, paths};
+use http_api::{BrokerInfo, ErrorCode, Problem, routes};
 use kafka_client::{
     Address, Cluster, ClusterError, ClusterOptions, ConnectionOptions, ForeignCluster, RequestError,
     UserCredentials,
 };
 use metadata_client::{CallError, MetadataClient, MetadataClientOptions};
+use runtime::memory::MemoryShare;
 use tokio::time::Instant;
 use transport::Tls;
 
-use crate::{Console, login::Login, upstream::UpstreamError};
+use crate::{
+    login::{Caller, Login},
+    upstream::Upstream,
+};
 
 /// How long a Kafka request waits for a broker, a leader or a coordinator.
 const KAFKA_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,6 +31,11 @@ const IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The maximum number of kept Kafka clients. At the limit, a new one evicts the longest unused.
 const CLIENTS_MAX: usize = 16;
+
+/// These clients cannot charge their responses to a pool. Each response is limited to a part (1/n)
+/// of the memory for reads instead, and the gate limits the number of listings.
+const REST_RESPONSE_FRACTION: usize = 6;
+const KAFKA_RESPONSE_FRACTION: usize = 32;
 
 /// The Kafka clients of recent users. Without them, each refresh of a page would log in to all
 /// brokers again.
@@ -48,37 +56,24 @@ struct KeptClient {
 #[derive(Debug)]
 pub(crate) struct ClusterUser {
     pub(crate) login: Login,
+    /// See [`Caller::user`].
+    pub(crate) name: Option<String>,
     pub(crate) brokers: Vec<BrokerInfo>,
     pub(crate) metadata: MetadataClient,
 }
 
 impl ClusterUser {
-    /// Applies the same checks as to a forwarded request, and verifies the login.
+    /// Reads the brokers, and creates the REST client.
     ///
     /// # Errors
-    /// Returns a [`Problem`] if the console or the cluster refuses, or if no node responds.
-    pub(crate) async fn of(console: &Console, method: &Method, headers: &HeaderMap) -> Result<Self, Problem> {
-        console.check_change(method)?;
-        let login = console.sessions.login(method, headers)?;
-        console.login_attempts.begin(&login).await;
-        let brokers: Result<Vec<BrokerInfo>, _> = console.upstream.get_metadata(&login, paths::BROKERS).await;
-        match brokers.as_ref().map_err(UpstreamError::code) {
-            Ok(_) => console.login_attempts.end(&login, true),
-            Err(Some(code)) => console.login_attempts.end(&login, code != ErrorCode::NotAuthenticated),
-            Err(None) => {}
-        }
-        let http = console.upstream.client().on_behalf_of(login.header());
-        let nodes = console.upstream.nodes_by_priority();
-        let metadata = MetadataClient::new(http, nodes, MetadataClientOptions::default());
-        Ok(Self { login, brokers: brokers?, metadata: metadata.reading_from_controller() })
-    }
-
-    /// Returns the user's name, unless the login has none.
-    pub(crate) fn name(&self) -> Option<String> {
-        match self.login.credentials()? {
-            UserCredentials::Password(login) => Some(login.user),
-            UserCredentials::Bearer(_) => None,
-        }
+    /// Returns a [`Problem`] if the cluster refuses, or if no node responds.
+    pub(crate) async fn of(upstream: &Upstream, Caller { login, user }: Caller) -> Result<Self, Problem> {
+        let brokers = upstream.get_metadata(&login, routes::LIST_BROKERS.path).await?;
+        let bytes_max = MemoryShare::ConsoleReads.bytes() / REST_RESPONSE_FRACTION;
+        let http = upstream.client().on_behalf_of(login.header(), bytes_max);
+        let metadata =
+            MetadataClient::new(http, upstream.nodes_by_priority(), MetadataClientOptions::default());
+        Ok(Self { login, name: user, brokers, metadata: metadata.reading_from_controller() })
     }
 
     /// Returns the brokers that are ONLINE.
@@ -88,7 +83,7 @@ impl ClusterUser {
 
     /// Describes a missing permission in the same way as the cluster's REST API.
     pub(crate) fn denied(&self, operation: Operation, resource_type: ResourceType, name: &str) -> Problem {
-        auth::refusals::denied(self.name().as_deref().unwrap_or("USER"), &[operation], resource_type, name)
+        auth::refusals::denied(self.name.as_deref().unwrap_or("USER"), &[operation], resource_type, name)
     }
 }
 
@@ -158,6 +153,7 @@ pub(crate) fn kafka_options() -> ClusterOptions {
         client_id: "dmq-console".to_owned(),
         connection_setup_timeout: KAFKA_TIMEOUT,
         request_timeout: KAFKA_TIMEOUT,
+        response_bytes_max: MemoryShare::ConsoleReads.bytes() / KAFKA_RESPONSE_FRACTION,
         ..ConnectionOptions::default()
     };
     ClusterOptions { connection, max_block: KAFKA_TIMEOUT, ..ClusterOptions::default() }

@@ -52,8 +52,7 @@ impl ClusterWatch {
             Some((user, password)) => Login::basic(user, password)
                 .ok_or_else(|| Problem::new(ErrorCode::InvalidRequest, "the user name contains a colon"))?,
         };
-        let observer =
-            Observers::new(Upstream::new(nodes, None), Arc::default(), tasks.clone()).of(&login)?;
+        let observer = Observers::new(Upstream::new(nodes, None), tasks.clone()).of(&login)?;
         Ok(Self { latest: observer.subscribe(), _observer: observer })
     }
 

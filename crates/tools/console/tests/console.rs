@@ -3,7 +3,10 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests fail by panicking")]
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -15,7 +18,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use console::ConsoleOptions;
-use http_api::{ErrorCode, Problem, paths};
+use http_api::{ErrorCode, Problem, rights::Right, routes};
 use http_server::{HttpLimits, KnownHosts};
 use metadata_client::{HttpClient, HttpRequest, HttpResponse};
 use runtime::Tasks;
@@ -40,6 +43,8 @@ struct MockCluster {
     requires_login: bool,
     /// The port of another ONLINE broker, which does not respond.
     silent_port: Mutex<Option<u16>>,
+    /// Whether all requests fail before their login is checked.
+    is_down: AtomicBool,
     changes: Mutex<Vec<Received>>,
 }
 
@@ -53,6 +58,9 @@ fn broker(id: i32, port: u16) -> Value {
 
 async fn respond(State(cluster): State<Arc<MockCluster>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
+    if cluster.is_down.load(Ordering::Relaxed) {
+        return StatusCode::BAD_GATEWAY.into_response();
+    }
     let is_known = parts.headers.get(header::AUTHORIZATION).is_some_and(|login| login == LOGIN);
     if cluster.requires_login && !is_known {
         let problem = Problem::new(ErrorCode::NotAuthenticated, "log in");
@@ -67,11 +75,11 @@ async fn respond(State(cluster): State<Arc<MockCluster>>, request: Request) -> R
     }
     let port: u16 = cluster.url.rsplit_once(':').unwrap().1.parse().unwrap();
     match parts.uri.path() {
-        paths::CONTROLLER => Json(json!({
+        path if path == routes::GET_CONTROLLER.path => Json(json!({
             "controllerId": 1, "controllerUrl": cluster.url, "controllerTerm": 1, "timestamp": 0,
         }))
         .into_response(),
-        paths::BROKERS => {
+        path if path == routes::LIST_BROKERS.path => {
             let silent = *cluster.silent_port.lock().unwrap();
             let brokers = silent.map(|port| broker(100, port)).into_iter().chain([broker(101, port)]);
             Json(brokers.collect::<Vec<Value>>()).into_response()
@@ -79,7 +87,9 @@ async fn respond(State(cluster): State<Arc<MockCluster>>, request: Request) -> R
         _ if parts.uri.query().is_some_and(|query| query.contains("explain")) => {
             StatusCode::BAD_REQUEST.into_response()
         }
-        paths::CLUSTER => ([(header::ETAG, "\"1\"")], Json(json!({"version": 1}))).into_response(),
+        path if path == routes::GET_CLUSTER.path => {
+            ([(header::ETAG, "\"1\"")], Json(json!({"version": 1}))).into_response()
+        }
         "/api/v1/metadata/brokers/101" => Json(broker(101, port)).into_response(),
         "/api/v1/metadata/topics/orders" => Json(json!({
             "topicName": "orders", "topicId": "00000000-0000-0000-0000-000000000001", "numPartitions": 1,
@@ -89,7 +99,7 @@ async fn respond(State(cluster): State<Arc<MockCluster>>, request: Request) -> R
             }],
         }))
         .into_response(),
-        paths::LOGS => Json(json!([
+        path if path == routes::GET_LOGS.path => Json(json!([
             {"time": 1_000, "level": "WARN", "target": "disk", "event": "disk.slow", "message": "slow disk"},
             {"time": 2_000, "level": "INFO", "target": "disk", "message": "normal again"},
         ]))
@@ -121,6 +131,7 @@ impl Fixture {
             url: url.clone(),
             requires_login,
             silent_port: Mutex::new(silent_port),
+            is_down: AtomicBool::new(false),
             changes: Mutex::default(),
         });
         let router = Router::new().fallback(respond).with_state(Arc::clone(&cluster));
@@ -134,7 +145,7 @@ impl Fixture {
             hosts,
             nodes: vec![url],
             tls: None,
-            checks_permissions: false,
+            checks_permissions: requires_login,
             is_read_only,
             accepts_remote_logins: false,
             drills: None,
@@ -180,7 +191,8 @@ async fn all_paths_have_the_same_page_with_its_restrictions() {
     for path in ["/topics", "/groups"] {
         let list = console.get(path).await;
         let (first, _) = list.header("link").unwrap().trim_start_matches('<').split_once('>').unwrap();
-        assert_eq!(console.get(first).await.status, StatusCode::OK, "{first}");
+        // The query is valid. The mock has no metadata, which must not look like an empty list.
+        assert_eq!(code(&console.get(first).await), ErrorCode::NotReady, "{first}");
     }
     assert_eq!(console.get("/unknown").await.status, StatusCode::NOT_FOUND);
 
@@ -214,7 +226,9 @@ async fn requests_of_users_are_forwarded() {
     }
 
     // Only nodes send these requests.
-    for path in [paths::ISR, paths::STORAGE_METADATA, "/api/v1/metadata/heartbeat/101", "/api/v1/x"] {
+    for path in
+        [routes::ALTER_ISR.path, routes::PUSH_METADATA.path, "/api/v1/metadata/heartbeat/101", "/api/v1/x"]
+    {
         let response = console.send(Method::POST, path, &[], json!({})).await;
         assert_eq!(code(&response), ErrorCode::NotFound, "{path}");
     }
@@ -259,14 +273,14 @@ async fn a_read_only_console_refuses_all_changes() {
     let stop = console.send(Method::PATCH, "/api/v1/mirrors/old", &[], json!({"stopped": true})).await;
     assert_eq!(code(&stop), ErrorCode::ReadOnly);
     assert!(console.cluster.changes.lock().unwrap().is_empty());
-    assert_eq!(console.get(paths::CONTROLLER).await.status, StatusCode::OK);
+    assert_eq!(console.get(routes::GET_CONTROLLER.path).await.status, StatusCode::OK);
     assert_eq!(console.get("/api/v1/session").await.json::<Value>().unwrap()["readOnly"], true);
 }
 
 #[tokio::test]
 async fn browsers_log_in_with_a_password_that_the_cluster_checks() {
     let console = Fixture::start(true, false).await;
-    let refused = console.get(paths::CONTROLLER).await;
+    let refused = console.get(routes::GET_CONTROLLER.path).await;
     assert_eq!(code(&refused), ErrorCode::NotAuthenticated);
     assert_eq!(refused.header("www-authenticate"), None, "browsers would ask for a password");
     assert_eq!(console.get("/api/v1/session").await.json::<Value>().unwrap()["mustLogIn"], true);
@@ -291,7 +305,7 @@ async fn browsers_log_in_with_a_password_that_the_cluster_checks() {
     assert_eq!(console.cluster.changes.lock().unwrap()[0].headers["authorization"], LOGIN);
 
     console.send(Method::DELETE, "/api/v1/session", &[cookie], Value::Null).await;
-    let ended = console.send(Method::GET, paths::CONTROLLER, &[cookie], Value::Null).await;
+    let ended = console.send(Method::GET, routes::GET_CONTROLLER.path, &[cookie], Value::Null).await;
     assert_eq!(code(&ended), ErrorCode::NotAuthenticated);
 }
 
@@ -309,7 +323,7 @@ async fn the_overview_of_a_cluster_without_a_controller_names_the_problem() {
 async fn explanations_are_added_to_the_responses_of_the_cluster() {
     let console = Fixture::start(false, false).await;
     for (path, healthy, text) in [
-        (paths::CLUSTER, false, "No metadata node responds"),
+        (routes::GET_CLUSTER.path, false, "No metadata node responds"),
         ("/api/v1/metadata/topics/orders", false, "1 partition is under-replicated: replicas on broker 102"),
         ("/api/v1/metadata/brokers/101", true, "broker 101 is ONLINE"),
     ] {
@@ -373,9 +387,65 @@ async fn reads_do_not_wait_for_a_broker_that_went_offline() {
 #[tokio::test]
 async fn pools_have_metrics() {
     let console = Fixture::start(false, false).await;
-    let text = String::from_utf8(console.get(paths::METRICS).await.body.to_vec()).unwrap();
-    for pool in ["console_bodies", "console_logins", "console_sessions", "http_connections"] {
+    let text = String::from_utf8(console.get(routes::METRICS.path).await.body.to_vec()).unwrap();
+    for pool in [
+        "console_bodies",
+        "console_logins",
+        "console_reads",
+        "console_sessions",
+        "console_work",
+        "http_connections",
+    ] {
         assert!(text.contains(&format!("dmq_pool_refusals_total{{pool=\"{pool}\"}} 0\n")), "{text}");
     }
     assert!(text.contains("dmq_pool_bytes{pool=\"console_logins\"} 1048576\n"), "{text}");
+}
+
+#[tokio::test]
+async fn each_route_checks_the_login_before_its_parameters() {
+    let console = Fixture::start(true, false).await;
+    for route in console::own_routes().filter(|route| route.right != Right::Anyone) {
+        let path = route.path.replace(['{', '}'], "") + "?unknown=1";
+        let response = console.send(route.method.parse().unwrap(), &path, &[], Value::Null).await;
+        assert_eq!(code(&response), ErrorCode::NotAuthenticated, "{route}");
+    }
+}
+
+#[tokio::test]
+async fn parameters_that_multiply_the_work_are_bounded() {
+    let console = Fixture::start(false, false).await;
+    let long = "h".repeat(30_000);
+    let topics = "a,".repeat(15_000);
+    for path in [
+        format!(
+            "/api/v1/permissions/plan?user=a&permission=ALLOW&activity=manage&host={long}&topics={topics}"
+        ),
+        format!("/api/v1/permissions?filter={long}"),
+        format!("/api/v1/logs?text={long}"),
+    ] {
+        let problem: Problem = console.get(&path).await.json().unwrap();
+        assert_eq!(problem.code, ErrorCode::InvalidParameter);
+        assert!(problem.detail.contains("bytes; the maximum is"), "{problem}");
+    }
+}
+
+#[tokio::test]
+async fn an_outage_admits_only_the_logins_that_the_cluster_has_accepted() {
+    let console = Fixture::start(true, false).await;
+    let status = async |login: &str, path: &str| {
+        console.send(Method::GET, path, &[("authorization", login)], Value::Null).await.status
+    };
+    let names = "/api/v1/settings/names";
+    assert_eq!(status(LOGIN, names).await, StatusCode::OK);
+    console.cluster.is_down.store(true, Ordering::Relaxed);
+    let guess = "Basic YWxpY2U6cGVu";
+    assert_eq!(status(guess, routes::LIST_TOPICS.path).await, StatusCode::BAD_GATEWAY);
+    assert_eq!(status(guess, names).await, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(status(LOGIN, names).await, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn elections_that_no_node_returns_are_not_an_empty_list() {
+    let console = Fixture::start(false, false).await;
+    assert_eq!(code(&console.get("/api/v1/raft/events").await), ErrorCode::NotFound);
 }

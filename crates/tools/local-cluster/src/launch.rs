@@ -8,16 +8,8 @@ use tokio::sync::mpsc;
 
 use crate::{
     log_files::{LOGS_DIRECTORY, log_path},
-    process::{Member, Process, Role},
+    process::{Member, OutputLine, Process, Role},
 };
-
-/// A line of a process's output.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OutputLine {
-    pub name: String,
-    /// The line without its line feed.
-    pub line: String,
-}
 
 /// How a configured cluster is started.
 #[derive(Debug, Clone)]

@@ -8,6 +8,7 @@
 //! | [`process`] | a process of the cluster: start, SIGTERM, SIGKILL, SIGSTOP, SIGCONT |
 //! | [`control`] | state file and socket through which drills reach the cluster of `dmq up` |
 //! | [`supervisor`] | runs the cluster of `dmq up`, and restarts processes that crash |
+//! | [`sidecar`] | a supervised process that the cluster does not need: the console |
 //! | [`log_files`] | writes, rotates and reads the logs of the processes |
 //! | [`port_check`] | checks whether the ports of a cluster are free |
 //! | [`client_files`] | certificates and configuration files for clients |
@@ -35,6 +36,7 @@ pub mod process;
 pub mod process_search;
 pub mod ready;
 mod restart_policy;
+pub mod sidecar;
 pub mod skewed_clock;
 pub mod spec;
 pub mod supervisor;
@@ -44,9 +46,9 @@ pub use certificates::create_certificates;
 pub use cluster::{ClusterError, LocalCluster};
 pub use control::{ClusterState, ControlClient, ControlError, ControlServer};
 pub use fault_proxy::{Fault, FaultProxy};
-pub use launch::{LaunchOptions, OutputLine};
+pub use launch::LaunchOptions;
 pub use observe::{Leadership, Observer};
-pub use process::{Member, Process, ProcessError, Role};
+pub use process::{Member, OutputLine, Process, ProcessError, Role};
 pub use ready::{NotReadyError, wait_until_ready};
 pub use skewed_clock::SkewedClock;
 pub use spec::{BrokerTimings, ClusterSpec, Database};

@@ -22,10 +22,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::process::{Child, ChildStderr, Command};
 
-use crate::{
-    launch::OutputLine,
-    log_files::{LINE_BYTES_MAX, LogWriter},
-};
+use crate::log_files::{LINE_BYTES_MAX, LogWriter};
 
 /// How long to wait for the last output of a process that has exited.
 const OUTPUT_WAIT: Duration = Duration::from_secs(5);
@@ -108,6 +105,14 @@ pub enum ProcessError {
         after: Duration,
         log: String,
     },
+}
+
+/// A line of a process's output.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutputLine {
+    pub name: String,
+    /// The line without its line feed.
+    pub line: String,
 }
 
 /// A process that can be started repeatedly. It is killed when the current process exits for any
@@ -369,7 +374,7 @@ type SpawnJob = Box<dyn FnOnce() + Send>;
 ///
 /// The kernel kills a child when the thread that started it ends, and tokio's threads are
 /// temporary.
-async fn spawn_on_lasting_thread(mut command: Command) -> io::Result<Child> {
+pub(crate) async fn spawn_on_lasting_thread(mut command: Command) -> io::Result<Child> {
     static JOBS: OnceLock<mpsc::SyncSender<SpawnJob>> = OnceLock::new();
     let jobs = JOBS.get_or_init(|| {
         let (sender, receiver) = mpsc::sync_channel::<SpawnJob>(16);

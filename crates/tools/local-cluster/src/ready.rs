@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use http_api::{Readiness, paths};
+use http_api::{Readiness, routes};
 use metadata_client::{HttpClient, HttpRequest};
 use thiserror::Error;
 
@@ -36,7 +36,8 @@ pub async fn wait_until_ready(urls: &[String], deadline: Duration) -> Result<Dur
 
 async fn ready(http: &HttpClient, url: &str, begun: Instant, deadline: Duration) -> Result<(), String> {
     loop {
-        let request = HttpRequest::get(format!("{url}{}?verbose", paths::READYZ)).timeout(REQUEST_TIMEOUT);
+        let request =
+            HttpRequest::get(format!("{url}{}?verbose", routes::READYZ.path)).timeout(REQUEST_TIMEOUT);
         let response = match http.send(request).await {
             Ok(reply) if reply.json::<Readiness>().is_ok_and(|it| it.is_connected()) => return Ok(()),
             Ok(reply) => format!(

@@ -8,6 +8,7 @@ use std::{
 };
 
 use explain::text::count;
+use futures_util::future::OptionFuture;
 use runtime::{ShutdownReason, Tasks};
 use tokio::{sync::mpsc, time::Instant};
 
@@ -18,6 +19,7 @@ use crate::{
     process::describe_exit,
     process_search::{find_process, is_running},
     restart_policy::{ExitReaction, RestartPolicy},
+    sidecar::{Sidecar, SidecarEvent},
 };
 
 /// How long the processes may take to become ready. They normally take a fraction of a second, but
@@ -38,6 +40,7 @@ pub struct Supervisor {
     control: ControlServer,
     reporter: Box<dyn Reporter>,
     restarts: RestartPolicy,
+    sidecar: Option<Sidecar>,
     /// Processes that did not stop cleanly at shutdown.
     not_stopped: BTreeSet<String>,
     /// The request of `dmq down`. It is answered when the processes have stopped.
@@ -56,12 +59,18 @@ impl Supervisor {
             restarts: RestartPolicy::default(),
             not_stopped: BTreeSet::new(),
             down: None,
+            sidecar: None,
         }
     }
 
     /// Sends all further events to another reporter.
     pub fn set_reporter(&mut self, reporter: Box<dyn Reporter>) {
         self.reporter = reporter;
+    }
+
+    /// Adds a process that [`run`](Self::run) starts.
+    pub fn set_sidecar(&mut self, sidecar: Sidecar) {
+        self.sidecar = Some(sidecar);
     }
 
     /// Starts the processes and waits until they are ready. Returns `None` if the user interrupts
@@ -116,9 +125,22 @@ impl Supervisor {
                     Err(error) => self.reporter.warn(&format!("the control socket failed: {error}")),
                 },
                 () = sleep_until(next_check) => self.restart_due().await,
+                Some(event) = OptionFuture::from(self.sidecar.as_mut().map(Sidecar::next_event)) => {
+                    self.handle_sidecar(event).await;
+                }
             }
         }
         self.reporter.warn("no process is left");
+    }
+
+    async fn handle_sidecar(&mut self, event: SidecarEvent) {
+        let Some(sidecar) = &mut self.sidecar else { return };
+        if let Some(warning) = sidecar.handle(event).await {
+            self.reporter.warn(&warning);
+        }
+        if sidecar.has_ended() {
+            self.sidecar = None;
+        }
     }
 
     /// Reports the exit of a process, and whether it will be restarted.
@@ -235,7 +257,9 @@ impl Supervisor {
         }
         // The lines are still written to the logs. A full channel would block the processes.
         drop(lines);
-        for (name, end) in self.cluster.stop_all().await {
+        let sidecar = OptionFuture::from(self.sidecar.take().map(Sidecar::stop));
+        let (ends, _) = tokio::join!(self.cluster.stop_all(), sidecar);
+        for (name, end) in ends {
             let how = match end {
                 Ok(status) if status.success() => continue,
                 Ok(status) => format!("exited with {}", describe_exit(status)),

@@ -2,7 +2,6 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use cli_support::say;
 use common::{Offset, PartitionId};
 use futures_util::future::LocalBoxFuture;
 use kafka_client::{
@@ -38,6 +37,8 @@ pub struct CopyPlan<'a> {
     pub other_partitions: Option<usize>,
     /// Records per second.
     pub rate: Option<u32>,
+    /// Receives the progress.
+    pub notify: fn(&str),
 }
 
 /// Copies records, and keeps a [`Ledger`] of them.
@@ -143,7 +144,7 @@ impl<'a> Copier<'a> {
         if now >= self.next_report {
             self.next_report = now + REPORT_INTERVAL;
             let retries = self.producer.retry_reason().map(|reason| format!("; still trying: {reason}"));
-            say!("{}{}", self.ledger.progress(), retries.unwrap_or_default());
+            (self.plan.notify)(&format!("{}{}", self.ledger.progress(), retries.unwrap_or_default()));
         }
     }
 }

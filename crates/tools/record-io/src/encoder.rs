@@ -3,22 +3,15 @@
 use std::collections::BTreeMap;
 
 use common::{SchemaId, schemas::SchemaFormat};
-use http_api::{records::RecordSchema, schemas::Subject};
+use http_api::records::RecordSchema;
+use registry::Subject;
 use schema_formats::{InvalidPayload, Schema, Steps};
 
 use crate::{
     input::{DataForm, ParsedRecord},
-    schemas::RecordPart,
-    sender::SendError,
+    schemas::{RecordPart, VersionName},
+    send_error::SendError,
 };
-
-/// A version of a subject, as an option or a line names it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct VersionName {
-    pub subject: Subject,
-    /// `None` for the latest version, which is requested only once.
-    pub number: Option<i32>,
-}
 
 /// A parsed schema from the registry.
 pub struct LoadedVersion {

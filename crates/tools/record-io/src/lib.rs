@@ -19,7 +19,11 @@ mod notes;
 pub mod output;
 pub mod placement;
 pub mod schemas;
+pub mod send_error;
 pub mod sender;
 pub mod tail;
 
 pub use decoded::describe_schema;
+
+/// Maximum size of a record, in bytes. The topic decides whether it accepts a large one.
+pub const RECORD_BYTES_MAX: usize = 32 << 20;

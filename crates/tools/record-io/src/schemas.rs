@@ -6,8 +6,8 @@ use std::{
 };
 
 use common::schemas::SchemaKey;
-use http_api::schemas::{ContextName, Subject, VersionOfSchema};
 use kafka_client::{ConsumeError, FetchedRecords, Record};
+use registry::{ContextName, Subject, VersionOfSchema};
 use schema_formats::{Framed, KEY_SCHEMA_HEADER, Schema, VALUE_SCHEMA_HEADER};
 use serde::Serialize;
 
@@ -56,6 +56,14 @@ impl RecordPart {
         let framed = Framed::of(header, self.of(record)?).ok()?;
         (!matches!(framed.schema, SchemaKey::Id(id) if id.0 < 1)).then_some((framed, header.is_some()))
     }
+}
+
+/// A version of a subject, as an option or a line names it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct VersionName {
+    pub subject: Subject,
+    /// `None` for the latest version, which is requested only once.
+    pub number: Option<i32>,
 }
 
 /// A schema of the registry.

@@ -11,10 +11,11 @@ use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
     deliveries::Deliveries,
-    encoder::{Encoder, VersionName},
+    encoder::Encoder,
     input::{InputOptions, ParsedRecord},
     lines::read_lines,
     placement::{KeyPartitioner, Rotation, repartition},
+    send_error::SendError,
 };
 
 /// How lines become records, and where they are written.
@@ -36,17 +37,6 @@ pub struct SendPlan<'a> {
     pub partitioner: Option<KeyPartitioner>,
     /// Records per second.
     pub rate: Option<u32>,
-}
-
-/// Why a line was not sent.
-#[derive(Debug)]
-pub enum SendError {
-    /// Add this version to the encoder, and call [`LineSender::send_all`] again.
-    MissingSchema(VersionName),
-    Read(io::Error),
-    /// The line cannot be parsed or encoded.
-    Invalid(String),
-    Produce(ProduceError),
 }
 
 /// Reads lines, and passes them to a producer as records.

@@ -48,7 +48,7 @@ impl Effects {
         let is_moved = before.reassignment != after.reassignment || before.replicas != after.replicas;
         let is_elected = before.leader != after.leader;
         let effects = [
-            (Effect::NoLeader, after.leader.is_none()),
+            (Effect::NoLeader, after.is_offline()),
             (Effect::OutOfSync, !left.is_empty()),
             (Effect::MoveBegun, is_moved && after.reassignment.is_some()),
             (Effect::MoveEnded, is_moved && after.reassignment.is_none()),
@@ -61,7 +61,7 @@ impl Effects {
             self.partitions.entry(effect).or_default().insert((topic.clone(), after.id));
         }
         if is_elected {
-            let failed = before.leader.filter(|id| after.leader.is_none() || left.contains(id));
+            let failed = before.leader.filter(|id| after.is_offline() || left.contains(id));
             self.causes.extend(failed.or(after.leader));
         }
         self.causes.extend(left.iter().chain(&joined));

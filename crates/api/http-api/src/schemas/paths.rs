@@ -1,23 +1,12 @@
-//! The paths of the registry. They are at the root of a broker's REST port.
+//! Chooses the route of the registry for a subject, a scope or a key, and fills in its path.
 
 use common::schemas::SchemaKey;
+use registry::{ContextName, Scope, Subject, VersionSelector};
 
-use super::{ContextName, Scope, Subject, VersionSelector};
-use crate::paths::segment;
-
-/// Lists the subjects.
-pub const SUBJECTS: &str = "/subjects";
-/// Lists the versions of all subjects, with their schemas.
-pub const SCHEMAS: &str = "/schemas";
-/// Lists the contexts.
-pub const CONTEXTS: &str = "/contexts";
+use crate::{route::Route, routes::registry as rows};
 
 /// The beginning of the paths that Confluent's API does not have.
-pub const EXTENSIONS: &str = "/api/v1/schemas";
-/// Adds versions with given ids, all or none.
-pub const IMPORT: &str = "/api/v1/schemas/import";
-/// The mirror that fills the registry.
-pub const MIRROR: &str = "/api/v1/schemas/mirror";
+const EXTENSIONS: &str = "/api/v1/schemas";
 
 /// The first segments of all paths, including those of Confluent's API that are not supported.
 const FIRST_SEGMENTS: [&str; 11] = [
@@ -43,51 +32,58 @@ pub fn is_registry_path(path: &str) -> bool {
 
 /// Returns the path for lookups in a subject, and for its deletion.
 pub fn subject(subject: &Subject) -> String {
-    format!("{SUBJECTS}/{}", segment(&subject.to_string()))
+    rows::LOOK_UP.path_with(&[subject])
 }
 
 /// Returns the path that lists and adds versions.
 pub fn versions(name: &Subject) -> String {
-    format!("{}/versions", subject(name))
+    rows::LIST_VERSIONS.path_with(&[name])
 }
 
 /// Returns the path of a version.
 pub fn version(subject: &Subject, version: VersionSelector) -> String {
-    format!("{}/{version}", versions(subject))
+    rows::GET_VERSION.path_with(&[subject, &version])
 }
 
 /// Returns the path of a schema.
 pub fn schema(key: SchemaKey) -> String {
-    match key {
-        SchemaKey::Id(id) => format!("{SCHEMAS}/ids/{id}"),
-        SchemaKey::Guid(guid) => format!("{SCHEMAS}/guids/{guid}"),
-    }
+    keyed(&rows::GET_BY_ID, &rows::GET_BY_GUID, key)
 }
 
 /// Returns the path of a schema with its versions and all that it references.
 pub fn details(key: SchemaKey) -> String {
-    format!("/api/v1{}", schema(key))
+    keyed(&rows::GET_DETAILS_BY_ID, &rows::GET_DETAILS_BY_GUID, key)
 }
 
 /// Returns the path of a test against one version, or against those that the level requires.
 pub fn compatibility(subject: &Subject, against: Option<VersionSelector>) -> String {
-    format!("/compatibility{}", against.map_or_else(|| versions(subject), |it| version(subject, it)))
+    match against {
+        None => rows::CHECK_COMPATIBILITY.path_with(&[subject]),
+        Some(version) => rows::CHECK_AGAINST_VERSION.path_with(&[subject, &version]),
+    }
 }
 
 /// Returns the path of the settings of a scope.
 pub fn config(scope: &Scope) -> String {
-    scoped("/config", scope)
+    scoped(&rows::GET_CONFIG, &rows::GET_SCOPE_CONFIG, scope)
 }
 
 /// Returns the path of the mode of a scope.
 pub fn mode(scope: &Scope) -> String {
-    scoped("/mode", scope)
+    scoped(&rows::GET_MODE, &rows::GET_SCOPE_MODE, scope)
 }
 
-fn scoped(path: &str, scope: &Scope) -> String {
+fn keyed(by_id: &Route, by_guid: &Route, key: SchemaKey) -> String {
+    match key {
+        SchemaKey::Id(id) => by_id.path_with(&[&id]),
+        SchemaKey::Guid(guid) => by_guid.path_with(&[&guid]),
+    }
+}
+
+fn scoped(unnamed: &Route, named: &Route, scope: &Scope) -> String {
     // Registries without contexts know only this form.
     if *scope == Scope::Context(ContextName::DEFAULT) {
-        return path.to_owned();
+        return unnamed.path.to_owned();
     }
-    format!("{path}/{}", segment(&scope.to_string()))
+    named.path_with(&[scope])
 }

@@ -2,8 +2,9 @@
 
 use std::fmt::{self, Write as _};
 
-use super::{RegistryCode, RegistryError};
-use crate::paths::segment;
+use registry::{Deleted, RegistryCode, RegistryError};
+
+use crate::route::segment;
 
 /// The form in which a response has the text of a schema.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -22,7 +23,7 @@ pub enum TextForm {
 pub struct RegistryQuery {
     /// Where to look for an id first: a subject, or a context as `:.name:`.
     pub subject: Option<String>,
-    /// See [`SubjectPrefix`](super::SubjectPrefix).
+    /// See [`SubjectPrefix`](registry::SubjectPrefix).
     pub subject_prefix: Option<String>,
     /// The form of the text in the response.
     pub format: TextForm,
@@ -89,6 +90,15 @@ impl RegistryQuery {
         }
         query.properties = keys.into_iter().zip(values).collect();
         Ok(query)
+    }
+
+    /// Returns the entries that `deleted` and `deletedOnly` select.
+    pub fn deleted_entries(&self) -> Deleted {
+        match (self.deleted_only, self.deleted) {
+            (true, _) => Deleted::Only,
+            (false, true) => Deleted::Included,
+            (false, false) => Deleted::Excluded,
+        }
     }
 
     /// Returns the items that `offset` and `limit` select.

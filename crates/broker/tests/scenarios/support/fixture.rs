@@ -10,11 +10,11 @@ use std::{
 use broker::{Broker, Settings};
 use commit_log::disk::RealDisk;
 use common::{BrokerId, ClusterId};
-use http_api::{Readiness, StorageStatus, paths};
+use http_api::{Readiness, StorageStatus, routes};
 use metadata_cache::controller_handle::LinkStatus;
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, HttpResponse};
 use runtime::{ShutdownReason, StartError, Tasks};
-use settings::services_json::ListenerEntry;
+use settings::services_json::{BrokerTimings, ListenerEntry};
 
 /// The time after which a test fails if a condition is still false.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -60,10 +60,13 @@ impl BrokerFixture {
             log_disk: Arc::new(RealDisk),
             more_data_dirs: Vec::new(),
             metadata_nodes,
-            heartbeat_interval: Duration::from_millis(50),
-            session_timeout: WAIT_TIMEOUT * 10,
-            request_timeout: WAIT_TIMEOUT * 2,
-            metadata_refresh: WAIT_TIMEOUT * 10,
+            timings: BrokerTimings {
+                heartbeat: Duration::from_millis(50),
+                session_timeout: WAIT_TIMEOUT * 10,
+                request_timeout: WAIT_TIMEOUT * 2,
+                metadata_refresh: WAIT_TIMEOUT * 10,
+                ..BrokerTimings::default()
+            },
             shutdown_timeout: Duration::from_secs(2),
             shutdown_wait: Duration::ZERO,
             delete_delay: Duration::from_millis(100),
@@ -79,7 +82,9 @@ impl BrokerFixture {
     /// Like [`BrokerFixture::settings`], but with a single heartbeat at the start, so that the
     /// broker learns of changes only through pushes.
     pub(crate) fn settings_without_heartbeats(metadata_nodes: Vec<String>, data_dir: &Path) -> Settings {
-        Settings { heartbeat_interval: WAIT_TIMEOUT * 2, ..Self::settings(metadata_nodes, data_dir) }
+        let mut settings = Self::settings(metadata_nodes, data_dir);
+        settings.timings.heartbeat = WAIT_TIMEOUT * 2;
+        settings
     }
 
     /// A Kafka listener on any free port.
@@ -128,7 +133,7 @@ impl BrokerFixture {
     }
 
     pub(crate) async fn status(&self) -> StorageStatus {
-        self.get(paths::STORAGE_STATUS).await.json().unwrap()
+        self.get(routes::STORAGE_STATUS.path).await.json().unwrap()
     }
 
     pub(crate) async fn readiness(&self) -> Readiness {

@@ -15,8 +15,8 @@ use http_api::{
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
     headers,
     isr::{AlterIsrRequest, AlterIsrResponse},
-    paths,
     query::{ClusterQuery, HistoryQuery},
+    routes,
 };
 use metadata_core::{Command, CommandOutcome, command::IsrChange};
 use uuid::Uuid;
@@ -27,14 +27,14 @@ type NodeState = State<(u64, SharedState)>;
 
 pub(super) fn router(id: u64, quorum: SharedState) -> Router {
     Router::new()
-        .route(paths::CONTROLLER, get(controller))
-        .route(paths::BROKERS, post(register))
-        .route(paths::HEARTBEAT, post(heartbeat))
-        .route(paths::CLUSTER, get(cluster))
-        .route(paths::ISR, post(alter_isr))
-        .route(paths::HISTORY, get(history))
-        .route(paths::BROKER_CONFIGS, patch(alter_all_brokers))
-        .route(paths::CONFIGS_OF_GROUP, patch(alter_group))
+        .route(routes::GET_CONTROLLER.path, get(controller))
+        .route(routes::REGISTER_BROKER.path, post(register))
+        .route(routes::HEARTBEAT.path, post(heartbeat))
+        .route(routes::GET_CLUSTER.path, get(cluster))
+        .route(routes::ALTER_ISR.path, post(alter_isr))
+        .route(routes::GET_HISTORY.path, get(history))
+        .route(routes::ALTER_CLUSTER_BROKER_CONFIGS.path, patch(alter_all_brokers))
+        .route(routes::ALTER_GROUP_CONFIGS.path, patch(alter_group))
         .with_state((id, quorum))
 }
 

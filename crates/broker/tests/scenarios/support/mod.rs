@@ -266,7 +266,7 @@ impl QuorumState {
 
 /// Sends a push to a broker, as the controller does.
 pub(crate) async fn send_push(broker: &BrokerFixture, push: &MetadataPush) -> PushAck {
-    let url = format!("{}{}", broker.url(), http_api::paths::STORAGE_METADATA);
+    let url = format!("{}{}", broker.url(), http_api::routes::PUSH_METADATA.path);
     let response =
         fixture::http_client().send(metadata_client::HttpRequest::post_json(url, push)).await.unwrap();
     assert_eq!(response.status, 200, "{:?}", response.body);

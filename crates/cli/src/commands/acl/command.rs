@@ -13,7 +13,7 @@ use access::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 use common::PrincipalName;
-use explain::text::shell_word;
+use explain::text::{describe_acl, shell_word};
 use http_api::acls::{AccessAnswer, AccessQuestion, AlterAclsRequest};
 use metadata_client::{MetadataClient, api};
 use serde::Serialize;
@@ -259,7 +259,7 @@ async fn alter(
 fn not_removed(acl: &AclBinding) -> Failure {
     Failure::failed(format!(
         "this ACL does not exist, so it was not removed: {}\n     `dmq acl list` lists all ACLs",
-        describe(acl)
+        describe_acl(acl)
     ))
 }
 
@@ -338,12 +338,6 @@ fn parse_operation(text: &str) -> Result<Operation, String> {
     })
 }
 
-/// Describes an ACL in one line.
-pub(crate) fn describe(acl: &AclBinding) -> String {
-    let AclBinding { resource_type, principal, host, operation, permission, .. } = acl;
-    format!("{permission} {principal} {operation} on {resource_type} `{}` from {host}", acl.pattern())
-}
-
 #[derive(Serialize)]
 #[serde(transparent)]
 struct AclTable(Vec<AclBinding>);
@@ -391,7 +385,7 @@ mod tests {
 
     fn rules(activity: Activity, topics: &[&str], group: Option<&str>) -> Vec<String> {
         let rules = args(activity, topics, group).rules(Permission::Allow);
-        rules.unwrap().iter().map(describe).collect()
+        rules.unwrap().iter().map(describe_acl).collect()
     }
 
     #[test]
@@ -452,11 +446,11 @@ mod tests {
             cluster: false,
         };
         let rule = command(ResourceArgs { cluster: true, ..none() }).rules().unwrap().remove(0);
-        assert_eq!(describe(&rule), "Allow Role:ops Alter on Cluster `kafka-cluster` from 10.0.0.0/8");
+        assert_eq!(describe_acl(&rule), "Allow Role:ops Alter on Cluster `kafka-cluster` from 10.0.0.0/8");
         assert_eq!(rule.validate(), Ok(()));
         let rule =
             command(ResourceArgs { group: Some("ci-*".to_owned()), ..none() }).rules().unwrap().remove(0);
-        assert_eq!(describe(&rule), "Allow Role:ops Alter on Group `ci-*` from 10.0.0.0/8");
+        assert_eq!(describe_acl(&rule), "Allow Role:ops Alter on Group `ci-*` from 10.0.0.0/8");
     }
 
     #[test]

@@ -3,4 +3,4 @@
 mod command;
 mod would_refuse;
 
-pub(crate) use command::{AclCommand, RuleArgs, describe};
+pub(crate) use command::{AclCommand, RuleArgs};

@@ -11,7 +11,7 @@ use kafka_client::ProducerOptions;
 use settings::Quantity;
 
 use crate::{
-    commands::topic::parse_setting,
+    commands::shared::configs::parse_setting,
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{AcksArg, BootstrapArgs, CompressionArg},

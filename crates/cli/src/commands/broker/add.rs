@@ -4,15 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use common::{BrokerId, Endpoint};
+use launcher::up::built_in::{built_in_broker, port_offset};
 use local_cluster::{Role, wait_until_ready};
 use metadata_client::api;
 
-use crate::{
-    commands::up::{UpCluster, built_in_broker, port_offset},
-    connection::ConnectionArgs,
-    exit::Failure,
-    output::say,
-};
+use crate::{commands::up::find_connected, connection::ConnectionArgs, exit::Failure, output::say};
 
 /// How long the new broker may take to become ready.
 const READY_DEADLINE: Duration = Duration::from_secs(60);
@@ -36,7 +32,7 @@ pub(crate) struct AddArgs {
 impl AddArgs {
     /// Starts the broker. If `dmq up` is not running, explains how to add a broker manually.
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let Some(up) = UpCluster::find_connected(connection) else {
+        let Some(up) = find_connected(connection) else {
             let id = match self.id {
                 Some(id) => id,
                 None => {

@@ -4,21 +4,20 @@
 use std::io::{self, Write};
 
 use clap::Subcommand;
-use common::{BrokerId, Endpoint, endpoint::is_loopback};
-use http_api::{BrokerInfo, ErrorCode, StorageStatus, paths};
-use local_cluster::{Role, process_search::find_server};
+use common::BrokerId;
+use http_api::{BrokerInfo, ErrorCode, StorageStatus, routes};
 use metadata_client::{CallError, HttpRequest, MetadataClient, api};
 use serde::Serialize;
 use transport::client_url;
 
-use super::{add::AddArgs, cordon};
+use super::{add::AddArgs, cordon, local_process::find_local_process};
 use crate::{
     commands::{
         shared::{
             balance::{Goal, MoveArgs},
             configs::{ConfigArgs, ConfigOwner},
         },
-        up::UpCluster,
+        up::find_connected,
     },
     connection::ConnectionArgs,
     exit::Failure,
@@ -103,7 +102,7 @@ impl BrokerCommand {
             Self::Describe { id } => {
                 let broker = client.call(&api::broker(id)).await?;
                 connection.routes.add_brokers(std::slice::from_ref(&broker));
-                let request = HttpRequest::get(format!("{}{}", broker.url(), paths::STORAGE_STATUS));
+                let request = HttpRequest::get(format!("{}{}", broker.url(), routes::STORAGE_STATUS.path));
                 let reported = match client.http().send(request).await {
                     Ok(reply) if reply.status.is_success() => reply.json().ok(),
                     Ok(reply) => {
@@ -146,7 +145,7 @@ async fn remove(
             continue;
         }
         say!("removed broker {id}");
-        if let Some(up) = UpCluster::find_connected(connection)
+        if let Some(up) = find_connected(connection)
             && let Err(error) = up.control.forget_broker(id).await
         {
             say!("the next `dmq up` starts it again: {error}");
@@ -170,12 +169,6 @@ async fn removal_failure(error: CallError, id: BrokerId, client: &MetadataClient
         failure.message = format!("{}\n     stop it with: {command}", failure.message);
     }
     failure
-}
-
-/// Returns the process id of a broker on this machine.
-pub(crate) fn find_local_process(broker: &BrokerInfo) -> Option<u32> {
-    let address = Endpoint::parse_url(&broker.url()).filter(|address| is_loopback(address.host()))?;
-    find_server(address.port(), Role::Broker)
 }
 
 #[derive(Serialize)]

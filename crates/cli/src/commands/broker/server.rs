@@ -3,7 +3,7 @@
 use std::{num::NonZero, path::Path, process::ExitCode, thread};
 
 use broker::Options;
-use runtime::{budget::memory_limit, telemetry::LogOptions};
+use runtime::{memory, telemetry::LogOptions};
 
 use crate::{
     connection::ConnectionArgs,
@@ -12,12 +12,9 @@ use crate::{
     services::{CLUSTER_DIRECTORY, SERVICES_FILE, find_default_file},
 };
 
-/// The part of the memory limit that allows one worker thread. Each builds a response at a time.
-const BYTES_PER_THREAD: usize = 256 << 20;
-
 /// Returns the number of worker threads. Two keep one slow task from stopping all others.
-fn worker_threads(cores: usize, memory_bytes: usize) -> usize {
-    cores.min(memory_bytes / BYTES_PER_THREAD).clamp(2, 8)
+fn worker_threads(cores: usize, threads_max: usize) -> usize {
+    cores.min(threads_max).clamp(2, 8)
 }
 
 /// Runs the broker until it exits. Without `--services`, the broker joins the cluster that `dmq up`
@@ -42,7 +39,7 @@ pub(crate) fn run(mut options: Options, log: &LogOptions, connection: &Connectio
     }
     // This is the CPU limit of the cgroup, if it has one.
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    runtime::executor::run_server(log, worker_threads(cores, memory_limit()), broker::run(options))
+    runtime::executor::run_server(log, worker_threads(cores, memory::threads_max()), broker::run(options))
 }
 
 #[cfg(test)]
@@ -51,7 +48,7 @@ mod tests {
 
     #[test]
     fn threads_follow_the_limits_of_the_cgroup() {
-        let limits = [(1, usize::MAX), (6, usize::MAX), (64, usize::MAX), (64, 512 << 20)];
-        assert_eq!(limits.map(|(cores, bytes)| worker_threads(cores, bytes)), [2, 6, 8, 2]);
+        let limits = [(1, usize::MAX), (6, usize::MAX), (64, usize::MAX), (64, 2)];
+        assert_eq!(limits.map(|(cores, threads_max)| worker_threads(cores, threads_max)), [2, 6, 8, 2]);
     }
 }

@@ -1,28 +1,26 @@
 //! The commands of `dmq cert` that work on files.
 
 use std::{
-    collections::BTreeSet,
     io::{self, Write},
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::Duration,
 };
 
-use certificates::{
-    CA_CERTIFICATE, CLIENT_NAME, CertificateAuthority, DAY, REVOKED_CERTIFICATES, SECRET_NAME,
-    USERS_CA_CERTIFICATE,
-};
+use certificates::{DAY, REVOKED_CERTIFICATES};
 use clap::{Args, Subcommand};
-use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName, endpoint::check_host};
-use local_cluster::certificates::CA_VALIDITY;
+use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName};
+use operations::certificate_files::{IssueOptions, revoke_each};
 use serde::Serialize;
-use settings::Quantity;
-use settings::services_json::SecurityConfig;
+use settings::{Quantity, services_json::SecurityConfig};
 
-use super::kubernetes::{KubernetesCommand, check_cluster_id};
+use super::{
+    kubernetes::KubernetesCommand,
+    names::{check_certificate_host, check_cluster_id},
+};
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,
-    output::{Render, say},
+    output::{Render, notify},
     services::ServicesFile,
 };
 
@@ -73,20 +71,6 @@ pub(crate) struct NodeCommand {
     days: u32,
 }
 
-/// Accepts a host name, an address, or a wildcard for the first label of a name.
-pub(super) fn check_certificate_host(host: &str) -> Result<String, String> {
-    match host.strip_prefix("*.") {
-        // Clients ignore a wildcard that covers a whole top-level domain.
-        Some(domain) if !domain.contains('.') || domain.parse::<std::net::IpAddr>().is_ok() => {
-            Err("a wildcard needs a domain with at least two labels, as in `*.example.com`".to_owned())
-        }
-        Some(domain) => {
-            check_host(domain).map(|domain| format!("*.{domain}")).map_err(|error| error.to_string())
-        }
-        None => check_host(host).map_err(|error| error.to_string()),
-    }
-}
-
 /// The created files.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -130,20 +114,6 @@ impl RevokeCommand {
     }
 }
 
-/// Revokes all certificates that can be revoked. Returns their subjects, and an error for each of
-/// the others.
-fn revoke_each(ca: &Path, certificates: &[PathBuf]) -> (Vec<String>, Vec<String>) {
-    let mut revoked = Vec::new();
-    let mut errors = Vec::new();
-    for certificate in certificates {
-        match certificates::revoke(ca, certificate) {
-            Ok(subject) => revoked.push(subject),
-            Err(error) => errors.push(error.to_string()),
-        }
-    }
-    (revoked, errors)
-}
-
 /// The revoked certificates.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -177,18 +147,7 @@ impl UserCommand {
         let ca = self.ca.map_or_else(|| security_directory(connection), Ok)?;
         let directory = self.out.unwrap_or_else(|| PathBuf::from(&self.name));
         let valid_for = Duration::from_secs(u64::from(self.days) * DAY.as_secs());
-        // The CA of the nodes can be external, and then the directory has only that of the users.
-        if ca.join(CA_CERTIFICATE).exists() || !ca.join(USERS_CA_CERTIFICATE).exists() {
-            check_same_authority(&ca, &directory, CA_CERTIFICATE)?;
-        }
-        check_same_authority(&ca, &directory, USERS_CA_CERTIFICATE)?;
-        announce_new_authority(&ca, USERS_CA_CERTIFICATE);
-        CertificateAuthority::open_or_create_for_users(&ca, CA_VALIDITY)
-            .and_then(|authority| authority.issue_user(name.user(), valid_for))
-            .and_then(|issued| issued.write(&directory, CLIENT_NAME))
-            .map_err(Failure::failed)?;
-        copy_authorities(&ca, &directory, CA_CERTIFICATE)?;
-        copy(&ca, &directory, REVOKED_CERTIFICATES)?;
+        IssueOptions { ca: &ca, directory: &directory, valid_for, notify }.issue_user(&name)?;
         connection.output.emit(&UserFiles { name: name.to_string(), directory })
     }
 }
@@ -198,70 +157,6 @@ fn security_directory(connection: &ConnectionArgs) -> Result<PathBuf, Failure> {
     Ok(PathBuf::from(file.map_or_else(SecurityConfig::default, |file| file.security()).directory))
 }
 
-/// Reads a file, if it exists.
-fn read(path: &Path) -> Result<Option<String>, Failure> {
-    match std::fs::read_to_string(path) {
-        Ok(text) => Ok(Some(text)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Failure::failed(format!("cannot read {}: {error}", path.display()))),
-    }
-}
-
-/// Copies a non-secret file, if it exists.
-fn copy(from: &Path, to: &Path, name: &str) -> Result<(), Failure> {
-    let Some(text) = read(&from.join(name))? else { return Ok(()) };
-    certificates::write(&to.join(name), &text, 0o644).map_err(Failure::failed)
-}
-
-/// Returns the certificates in a PEM file, if it exists. It has several while a CA is being
-/// replaced.
-fn authorities(path: &Path) -> Result<BTreeSet<String>, Failure> {
-    let text = read(path)?.unwrap_or_default();
-    let blocks = text.split("-----BEGIN CERTIFICATE-----").skip(1);
-    Ok(blocks
-        .filter_map(|block| Some(block.split_once("-----END")?.0.split_whitespace().collect()))
-        .collect())
-}
-
-/// Refuses an output directory that belongs to another CA than the one in `ca`.
-fn check_same_authority(ca: &Path, out: &Path, name: &str) -> Result<(), Failure> {
-    let own = authorities(&ca.join(name))?;
-    let existing = authorities(&out.join(name))?;
-    if existing.is_subset(&own) || (!own.is_empty() && own.is_subset(&existing)) {
-        return Ok(());
-    }
-    Err(Failure::usage(format!(
-        "{} contains a CA that is not in {}; correct --ca, or use another --out",
-        out.join(name).display(),
-        ca.display()
-    )))
-}
-
-/// Refuses an output directory with the certificate of another role, which has the same file name.
-fn check_same_role(out: &Path, role: CertificateHolder) -> Result<(), Failure> {
-    let path = out.join(format!("{SECRET_NAME}.crt"));
-    let Some(pem) = read(&path)? else { return Ok(()) };
-    if certificates::name_in(pem.as_bytes()).is_some_and(|name| name.holder == role) {
-        return Ok(());
-    }
-    Err(Failure::usage(format!("{} does not belong to {role}; use another --out", path.display())))
-}
-
-/// Copies a file with CAs, unless the output directory already trusts all of them.
-fn copy_authorities(ca: &Path, out: &Path, name: &str) -> Result<(), Failure> {
-    if authorities(&ca.join(name))?.is_subset(&authorities(&out.join(name))?) {
-        return Ok(());
-    }
-    copy(ca, out, name)
-}
-
-/// Reports that a CA is missing, because the reason can be a wrong directory.
-fn announce_new_authority(ca: &Path, name: &str) {
-    if !ca.join(name).exists() {
-        say!("Creating a new CA, because {} does not exist.", ca.join(name).display());
-    }
-}
-
 impl NodeCommand {
     fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let file = ServicesFile::find(connection.services.as_deref())?;
@@ -269,33 +164,15 @@ impl NodeCommand {
         let cluster_id = cluster_id.map(ClusterId).ok_or_else(|| Failure::usage(UNKNOWN_CLUSTER))?;
         let security = file.map_or_else(SecurityConfig::default, |file| file.security());
         let ca = self.ca.unwrap_or_else(|| PathBuf::from(security.directory));
-        let (default_directory, file) = match self.member {
-            CertificateHolder::Member(member) => (member.to_string(), member.to_string()),
-            CertificateHolder::AnyMetadataNode => ("metadata".to_owned(), SECRET_NAME.to_owned()),
-            CertificateHolder::AnyBroker => ("broker".to_owned(), SECRET_NAME.to_owned()),
+        let default_directory = match self.member {
+            CertificateHolder::Member(member) => member.to_string(),
+            CertificateHolder::AnyMetadataNode => "metadata".to_owned(),
+            CertificateHolder::AnyBroker => "broker".to_owned(),
         };
         let directory = self.out.unwrap_or_else(|| PathBuf::from(default_directory));
-        if file == SECRET_NAME {
-            check_same_role(&directory, self.member)?;
-        }
-        for name in [CA_CERTIFICATE, USERS_CA_CERTIFICATE] {
-            check_same_authority(&ca, &directory, name)?;
-        }
-        announce_new_authority(&ca, CA_CERTIFICATE);
-        let authority = CertificateAuthority::open_or_create(&ca, CA_VALIDITY).map_err(Failure::failed)?;
         let name = CertificateName { cluster_id, holder: self.member };
         let valid_for = Duration::from_secs(u64::from(self.days) * DAY.as_secs());
-        authority
-            .issue(name.clone(), &self.hosts, valid_for)
-            .and_then(|issued| issued.write(&directory, &file))
-            .map_err(Failure::failed)?;
-        copy_authorities(&ca, &directory, CA_CERTIFICATE)?;
-        // The node accepts user certificates only if this file exists.
-        if !ca.join(USERS_CA_CERTIFICATE).exists() {
-            CertificateAuthority::open_or_create_for_users(&ca, CA_VALIDITY).map_err(Failure::failed)?;
-        }
-        copy_authorities(&ca, &directory, USERS_CA_CERTIFICATE)?;
-        copy(&ca, &directory, REVOKED_CERTIFICATES)?;
+        IssueOptions { ca: &ca, directory: &directory, valid_for, notify }.issue_node(&name, &self.hosts)?;
         connection.output.emit(&NodeFiles { name: name.to_string(), directory, ca })
     }
 }
@@ -329,31 +206,5 @@ impl Render for NodeFiles {
         writeln!(out, "Created the certificate of {} in {}.", self.name, self.directory.display())?;
         writeln!(out, "Copy this directory to the machine of the node, and set `security.directory` there.")?;
         writeln!(out, "The key of the CA is in {}. Keep it secret.", self.ca.display())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_wildcard_covers_one_label_of_a_domain() {
-        for host in ["*.dmq.svc", "dmq", "10.0.0.1"] {
-            assert_eq!(check_certificate_host(host).as_deref(), Ok(host));
-        }
-        for host in ["*", "*.svc", "*.*.svc", "broker-*.dmq.svc", "*.10.0.0.1"] {
-            assert!(check_certificate_host(host).is_err(), "{host}");
-        }
-    }
-
-    #[test]
-    fn a_missing_certificate_does_not_hide_the_revocation_of_others() {
-        let directory = tempfile::tempdir().unwrap();
-        let ca = directory.path();
-        let users = CertificateAuthority::open_or_create_for_users(ca, DAY).unwrap();
-        users.issue_user("alice", DAY).unwrap().write(ca, CLIENT_NAME).unwrap();
-        let files = ["none.crt", "client.crt", "none.crt"].map(|name| ca.join(name));
-        let (revoked, errors) = revoke_each(ca, &files);
-        assert_eq!((revoked, errors.len()), (vec!["CN=alice".to_owned()], 2));
     }
 }

@@ -6,17 +6,17 @@ use std::{
     path::PathBuf,
 };
 
-use certificates::{Authorities, DAY, Subject};
+use certificates::Subject;
 use clap::Args;
 use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName};
-use local_cluster::certificates::CA_VALIDITY;
+use operations::kubernetes::{
+    reconcile::{DesiredSecrets, SecretChange, reconcile_secrets},
+    secrets_api::SecretsApi,
+};
 use serde::Serialize;
 use settings::Quantity;
 
-use super::{
-    command::check_certificate_host,
-    secrets_api::{Secret, SecretsApi},
-};
+use super::names::{check_certificate_host, check_cluster_id};
 use crate::{connection::ConnectionArgs, exit::Failure, output::Render, services::ServicesFile};
 
 /// The arguments of `dmq cert kubernetes`.
@@ -67,21 +67,6 @@ fn check_client(name: &str) -> Result<String, &'static str> {
     check_prefix(name)
 }
 
-/// The id becomes part of the URI in the certificates.
-pub(super) fn check_cluster_id(id: &str) -> Result<String, &'static str> {
-    let is_valid =
-        !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    if is_valid { Ok(id.to_owned()) } else { Err("use letters, digits, `.`, `_` and `-`") }
-}
-
-/// The result for one Secret.
-#[derive(Serialize)]
-struct SecretChange {
-    secret: String,
-    /// `created`, `renewed` or `unchanged`.
-    change: &'static str,
-}
-
 #[derive(Serialize)]
 #[serde(transparent)]
 struct SecretChanges(Vec<SecretChange>);
@@ -89,11 +74,13 @@ struct SecretChanges(Vec<SecretChange>);
 impl KubernetesCommand {
     pub(super) fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let subjects = self.subjects(connection)?;
+        let ca_name = format!("{}-ca", self.prefix);
+        let desired = DesiredSecrets { ca_name, subjects, days: self.days, renew: self.renew };
         let api = SecretsApi::of_pod(&self.service_account)?;
-        let changes = runtime::executor::block_on(1, self.reconcile(&api, subjects));
+        let changes = runtime::executor::block_on(1, reconcile_secrets(&api, desired));
         let changes =
             changes.map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?;
-        connection.output.emit(&changes?)
+        connection.output.emit(&SecretChanges(changes?))
     }
 
     /// Returns the name of each Secret, except that of the CAs, with the owner of its certificate.
@@ -118,57 +105,6 @@ impl KubernetesCommand {
         let clients = self.clients.iter().map(|name| (name.as_str(), Subject::User(name.clone())));
         let subjects = subjects.into_iter().chain(clients);
         Ok(subjects.map(|(name, subject)| (format!("{}-{name}-tls", self.prefix), subject)).collect())
-    }
-
-    async fn reconcile(
-        &self,
-        api: &SecretsApi,
-        subjects: Vec<(String, Subject)>,
-    ) -> Result<SecretChanges, Failure> {
-        let ca_name = format!("{}-ca", self.prefix);
-        let stored = api.get(&ca_name).await?;
-        let authorities = match &stored {
-            Some(secret) => Authorities::from_files(&ca_name, &secret.files()?),
-            None => Authorities::create(CA_VALIDITY),
-        };
-        let authorities = authorities.map_err(Failure::failed)?;
-        // Check all Secrets before the first change. Certificates of a new CA would separate the
-        // nodes from each other and from all clients.
-        let mut secrets = Vec::new();
-        for (name, subject) in subjects {
-            let existing = api.get(&name).await?;
-            let files = existing.as_ref().map(Secret::files).transpose()?;
-            if files.as_ref().is_some_and(|files| !authorities.are_trusted_by(files)) {
-                let problem = if stored.is_some() { "has other CAs than" } else { "exists without" };
-                return Err(Failure::failed(format!(
-                    "the Secret {name} {problem} the Secret {ca_name}; restore {ca_name} from a backup, or \
-                     delete all of these Secrets and give the new CA to all clients"
-                )));
-            }
-            secrets.push((name, subject, existing, files.unwrap_or_default()));
-        }
-        if stored.is_none() {
-            api.create(&ca_name, &Secret::new(&ca_name, "Opaque").with_files(authorities.to_files())).await?;
-        }
-        let change = if stored.is_some() { "unchanged" } else { "created" };
-        let mut changes = vec![SecretChange { secret: ca_name, change }];
-        let valid_for = self.days * DAY;
-        for (name, subject, existing, mut files) in secrets {
-            if !self.renew && authorities.is_current(&subject, &files, valid_for) {
-                changes.push(SecretChange { secret: name, change: "unchanged" });
-                continue;
-            }
-            authorities.issue(&subject, &mut files, valid_for).map_err(Failure::failed)?;
-            let change = if let Some(secret) = existing {
-                api.update(&name, &secret.with_files(files)).await?;
-                "renewed"
-            } else {
-                api.create(&name, &Secret::new(&name, "kubernetes.io/tls").with_files(files)).await?;
-                "created"
-            };
-            changes.push(SecretChange { secret: name, change });
-        }
-        Ok(SecretChanges(changes))
     }
 }
 

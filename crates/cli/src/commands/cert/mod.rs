@@ -2,6 +2,6 @@
 
 mod command;
 mod kubernetes;
-mod secrets_api;
+mod names;
 
 pub(crate) use command::CertCommand;

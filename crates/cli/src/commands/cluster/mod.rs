@@ -8,4 +8,3 @@ pub(crate) mod status;
 mod upgrade;
 
 pub(crate) use command::ClusterCommand;
-pub(crate) use file::InitialState;

@@ -8,18 +8,19 @@ use std::{
     time::Duration,
 };
 
-use common::{BrokerId, BrokerStatus};
+use common::{BrokerId, BrokerStatus, TopicSummary};
 use explain::{ClusterObservation, ObservedGroups, Problem, Severity, text::shell_word};
-use futures_util::{StreamExt, future::join3, stream};
+use futures_util::{StreamExt as _, future::join3, stream};
 use http_api::{BrokerInfo, ClusterImage, RaftStatus, Readiness};
 use metadata_client::{HttpClient, api, survey};
+use operations::brokers::Brokers;
 use runtime::clock;
 use serde::Serialize;
 use settings::{Configs, services_json::SecurityMode};
 use transport::client_url;
 
 use crate::{
-    commands::{group::Brokers, raft::QuorumView, up::UpCluster},
+    commands::{raft::QuorumView, up::find_connected},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::{Render, Table, count, highlighted, or_dash},
@@ -155,7 +156,7 @@ impl CollectedCluster {
     pub(crate) fn problems(&self, connection: &ConnectionArgs) -> Vec<Problem> {
         let mut problems = self.explain(explain::problems);
         if !problems.is_empty()
-            && let Some(cluster) = UpCluster::find_connected(connection)
+            && let Some(cluster) = find_connected(connection)
         {
             problems.iter_mut().for_each(|problem| cluster.complete_start_commands(&mut problem.next));
         }
@@ -214,7 +215,7 @@ impl ClusterView {
 
     fn new(explanations: Vec<Problem>, cluster: CollectedCluster) -> Self {
         let CollectedCluster { nodes, image, max_feature_level, .. } = cluster;
-        let partitions = || image.topics.iter().flat_map(|topic| &topic.partitions);
+        let summary = TopicSummary::of(image.topics.iter().flat_map(|topic| &topic.partitions));
         let internal_topics = image.topics.iter().filter(|topic| topic.topic_name.is_internal()).count();
         let errors = explanations.iter().filter(|problem| problem.severity == Severity::Error);
         Self {
@@ -226,8 +227,8 @@ impl ClusterView {
             topics: image.topics.len() - internal_topics,
             internal_topics,
             partitions: image.total_partitions,
-            offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
-            under_replicated_partitions: partitions().filter(|p| p.isr.len() < p.settled_replicas()).count(),
+            offline_partitions: summary.offline,
+            under_replicated_partitions: summary.under_replicated,
             problems: errors.map(|problem| problem.text.clone()).collect(),
             explanations,
             nodes,

@@ -8,6 +8,10 @@ use explain::text::shell_word;
 use kafka_client::{
     Cluster, IsolationLevel, OffsetSpec, StartAt, cluster::TopicMetadata, producer::partition_of_key,
 };
+use operations::topics::{
+    lookup::select_partitions,
+    position::{Offsets, Position},
+};
 use record_io::{
     format::{RecordFormat, Template},
     output::{SelectedOutput, Selection},
@@ -16,13 +20,13 @@ use record_io::{
 use super::{
     filter::FilterArgs,
     group::ReadingGroup,
-    position::Position,
-    printer::{Printer, Stop},
-    reader::{Offsets, Reader, TopicOffsets, follow, non_empty, read_for, select_partitions},
+    position::parse_position,
+    printer::{Printer, Stop, schema_resolver},
+    reader::{Reader, TopicOffsets, follow, non_empty, read_for},
     topics::{find_matching, find_named},
 };
 use crate::{
-    commands::{schema::SchemaResolver, shared::time::parse_timeout},
+    commands::shared::time::parse_timeout,
     connection::ConnectionArgs,
     exit::Failure,
     kafka::BootstrapArgs,
@@ -53,7 +57,7 @@ pub(crate) struct ConsumeCommand {
     /// Start at: earliest, latest, an offset, -10 (before the end of each partition), 15m (ago),
     /// yesterday, or 2026-12-01T10:00 (local time; add Z for UTC)
     #[arg(long, value_name = "PLACE", default_value = "earliest", aliases = ["since", "offset"])]
-    #[arg(allow_hyphen_values = true)]
+    #[arg(allow_hyphen_values = true, value_parser = parse_position)]
     from: Position,
     /// Stop before this position, in the same format [default: the current end]
     #[arg(
@@ -63,6 +67,7 @@ pub(crate) struct ConsumeCommand {
         alias = "until",
         allow_hyphen_values = true
     )]
+    #[arg(value_parser = parse_position)]
     to: Option<Position>,
     /// Print only the last N records of all partitions; with --follow, also new ones
     #[arg(long, value_name = "N", conflicts_with = "count", alias = "last")]
@@ -171,7 +176,7 @@ impl ConsumeCommand {
             count_only: self.count_only,
         };
         let decodes = !self.filter.raw && (selection.filter.is_set() || !self.count_only);
-        let schemas = SchemaResolver::new(connection, self.bootstrap.unverified(&cluster, connection));
+        let schemas = schema_resolver(&self.bootstrap, &cluster, connection);
         let mut printer = Printer {
             schemas: schemas.enabled(decodes).tolerating_outages(),
             output: SelectedOutput::new(format, selection),

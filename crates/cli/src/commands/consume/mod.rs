@@ -22,5 +22,5 @@ mod topics;
 
 pub(crate) use command::ConsumeCommand;
 pub(crate) use filter::FilterArgs;
-pub(crate) use position::Position;
-pub(crate) use reader::{Reader, select_partitions};
+pub(crate) use position::parse_position;
+pub(crate) use printer::schema_resolver;

@@ -1,68 +1,34 @@
 //! Parses positions in a topic: keywords, offsets and times.
 
-use std::str::FromStr;
-
 use common::Offset;
 use kafka_client::{OffsetSpec, StartAt};
+use operations::topics::position::Position;
 
 use crate::commands::shared::time::{TIME_FORMS, parse_time_ms};
 
-/// A position at which reading starts or ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Position {
-    /// An offset, or a position such as a timestamp that a broker resolves to an offset.
-    At(StartAt),
-    /// This number of offsets before the end of each partition.
-    BeforeEnd(i64),
-}
-
-impl Position {
-    /// The position after the last record.
-    pub(crate) const END: Self = Self::At(StartAt::Listed(OffsetSpec::Latest));
-
-    /// Whether this position is after `other`, as far as that is known without a broker.
-    pub(crate) fn is_after(self, other: Self) -> bool {
-        use StartAt::{Listed, Offset};
-        match (self, other) {
-            (Self::At(Offset(this)), Self::At(Offset(other))) => this > other,
-            (
-                Self::At(Listed(OffsetSpec::Timestamp(this))),
-                Self::At(Listed(OffsetSpec::Timestamp(other))),
-            ) => this > other,
-            (Self::BeforeEnd(this), Self::BeforeEnd(other)) => this < other,
-            (_, Self::At(Listed(OffsetSpec::Earliest))) => self != other,
-            _ => self == Self::END && self != other,
-        }
+/// Parses `earliest`, `latest`, an offset, or a [time](parse_time_ms). A negative offset counts
+/// from the end, as in `kcat`.
+pub(crate) fn parse_position(text: &str) -> Result<Position, String> {
+    let listed = |spec| Ok(Position::At(StartAt::Listed(spec)));
+    match text {
+        "earliest" | "beginning" | "start" | "oldest" => return listed(OffsetSpec::Earliest),
+        "latest" | "end" | "newest" => return listed(OffsetSpec::Latest),
+        _ => {}
     }
-}
-
-impl FromStr for Position {
-    type Err = String;
-
-    /// Parses `earliest`, `latest`, an offset, or a [time](parse_time_ms). A negative offset counts
-    /// from the end, as in `kcat`.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let listed = |spec| Ok(Self::At(StartAt::Listed(spec)));
-        match text {
-            "earliest" | "beginning" | "start" | "oldest" => return listed(OffsetSpec::Earliest),
-            "latest" | "end" | "newest" => return listed(OffsetSpec::Latest),
-            _ => {}
-        }
-        // `s@` and `e@` are from `kcat`, and `@` is from `rpk`.
-        if let Some(time) = ["time=", "s@", "e@", "@"].iter().find_map(|prefix| text.strip_prefix(prefix)) {
-            let time_ms = time.parse().ok().filter(|time_ms| *time_ms >= 0).or_else(|| parse_time_ms(time));
-            let invalid = || format!("expected Unix milliseconds or a time: {TIME_FORMS}");
-            return listed(OffsetSpec::Timestamp(time_ms.ok_or_else(invalid)?));
-        }
-        match text.parse::<i64>() {
-            Ok(offset @ 0..) => return Ok(Self::At(StartAt::Offset(Offset(offset)))),
-            Ok(before_end) => return Ok(Self::BeforeEnd(before_end.saturating_neg())),
-            Err(_) => {}
-        }
-        match parse_time_ms(text) {
-            Some(time_ms) => listed(OffsetSpec::Timestamp(time_ms)),
-            None => Err(format!("expected earliest, latest, an offset, or a time: {TIME_FORMS}")),
-        }
+    // `s@` and `e@` are from `kcat`, and `@` is from `rpk`.
+    if let Some(time) = ["time=", "s@", "e@", "@"].iter().find_map(|prefix| text.strip_prefix(prefix)) {
+        let time_ms = time.parse().ok().filter(|time_ms| *time_ms >= 0).or_else(|| parse_time_ms(time));
+        let invalid = || format!("expected Unix milliseconds or a time: {TIME_FORMS}");
+        return listed(OffsetSpec::Timestamp(time_ms.ok_or_else(invalid)?));
+    }
+    match text.parse::<i64>() {
+        Ok(offset @ 0..) => return Ok(Position::At(StartAt::Offset(Offset(offset)))),
+        Ok(before_end) => return Ok(Position::BeforeEnd(before_end.saturating_neg())),
+        Err(_) => {}
+    }
+    match parse_time_ms(text) {
+        Some(time_ms) => listed(OffsetSpec::Timestamp(time_ms)),
+        None => Err(format!("expected earliest, latest, an offset, or a time: {TIME_FORMS}")),
     }
 }
 
@@ -72,7 +38,7 @@ mod tests {
 
     #[test]
     fn reversed_ranges_are_recognized() {
-        let position = |text: &str| text.parse::<Position>().unwrap();
+        let position = |text: &str| parse_position(text).unwrap();
         for (early, late) in [("5", "10"), ("2h", "1h"), ("-10", "-5"), ("earliest", "5"), ("1h", "latest")] {
             assert!(position(late).is_after(position(early)), "{early} {late}");
             assert!(!position(early).is_after(position(late)), "{early} {late}");
@@ -82,7 +48,7 @@ mod tests {
 
     #[test]
     fn positions_are_words_offsets_or_times() {
-        let position = |text: &str| text.parse::<Position>();
+        let position = parse_position;
         assert_eq!(position("earliest"), Ok(Position::At(StartAt::Listed(OffsetSpec::Earliest))));
         assert_eq!(position("42"), Ok(Position::At(StartAt::Offset(Offset(42)))));
         assert_eq!(position("-10"), Ok(Position::BeforeEnd(10)));

@@ -1,12 +1,13 @@
 //! Passes fetched records and their schemas to the output.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 
 use common::Offset;
-use kafka_client::FetchedRecords;
+use kafka_client::{Cluster, FetchedRecords};
+use operations::schemas::resolver::SchemaResolver;
 use record_io::output::{PrintVisitor, SelectedOutput};
 
-use crate::{commands::schema::SchemaResolver, exit::Failure};
+use crate::{connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs, output::say};
 
 /// Why reading stopped early.
 pub(super) enum Stop {
@@ -29,7 +30,7 @@ impl From<Failure> for Stop {
 
 /// Prints the selected records to standard output.
 pub(super) struct Printer<'a> {
-    pub(super) schemas: SchemaResolver,
+    pub(super) schemas: SchemaResolver<'a>,
     pub(super) output: SelectedOutput<'a>,
 }
 
@@ -63,4 +64,20 @@ impl Printer<'_> {
             _ => Ok(()),
         }
     }
+}
+
+/// Creates a resolver for the records of `cluster`, whose brokers `bootstrap` has selected.
+pub(crate) fn schema_resolver<'a>(
+    bootstrap: &BootstrapArgs,
+    cluster: &Cluster,
+    connection: &'a ConnectionArgs,
+) -> SchemaResolver<'a> {
+    let advise = || {
+        if io::stderr().is_terminal() {
+            say!(
+                "if these records have a schema, add `--metadata HOST:9091` of their cluster to decode them"
+            );
+        }
+    };
+    SchemaResolver::new(connection).verifying(bootstrap.unverified(cluster, connection), advise)
 }

@@ -5,64 +5,36 @@ use std::{collections::BTreeMap, time::Duration};
 use common::{Offset, PartitionId};
 use futures_util::FutureExt as _;
 use kafka_client::{
-    Cluster, ClusterError, ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel,
-    OffsetSpec, StartAt, TopicPartition, cluster::TopicMetadata,
+    Cluster, ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt, TopicPartition,
 };
+use operations::topics::position::{Offsets, Position};
 
-use super::{
-    position::Position,
-    printer::{Printer, Stop},
-};
+use super::printer::{Printer, Stop};
 use crate::{exit::Failure, output::say};
 
 /// The factor by which the range grows when a partition is read again because gaps in its offsets
 /// yielded too few records.
 const TAIL_GROWTH: i64 = 8;
 
-/// An offset in each partition.
-pub(crate) type Offsets = BTreeMap<PartitionId, Offset>;
-
 /// An offset in each partition of several topics.
 pub(super) type TopicOffsets = BTreeMap<TopicPartition, Offset>;
 
 /// Reads a topic.
 #[derive(Clone, Copy)]
-pub(crate) struct Reader<'a> {
-    pub(crate) cluster: &'a Cluster,
-    pub(crate) topic: &'a str,
-    pub(crate) isolation_level: IsolationLevel,
+pub(super) struct Reader<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) topic: &'a str,
+    pub(super) isolation_level: IsolationLevel,
 }
 
 impl Reader<'_> {
     /// Resolves a position to an offset in each partition.
-    pub(crate) async fn offsets_at(
+    pub(super) async fn offsets_at(
         self,
         partitions: &[PartitionId],
         position: Position,
     ) -> Result<Offsets, Failure> {
-        let all = |spec: OffsetSpec| {
-            let of = move |partition: &PartitionId| (TopicPartition::new(self.topic, *partition), spec);
-            partitions.iter().map(of).collect::<Vec<_>>()
-        };
-        let (spec, before_end) = match position {
-            Position::At(StartAt::Offset(offset)) => {
-                return Ok(partitions.iter().map(|partition| (*partition, offset)).collect());
-            }
-            Position::At(StartAt::Listed(spec)) => (spec, None),
-            Position::BeforeEnd(distance) => (OffsetSpec::Earliest, Some(distance)),
-        };
-        let cluster = self.cluster;
-        let isolation = self.isolation_level;
-        let latest = cluster.offsets_as(isolation, all(OffsetSpec::Latest)).await?;
-        let mut offsets = Offsets::new();
-        for (partition, offset) in cluster.offsets_as(isolation, all(spec)).await? {
-            // If no record has this timestamp or a later one, use the end offset.
-            let end = latest.get(&partition).copied().flatten().unwrap_or_default();
-            let offset = offset.unwrap_or(end);
-            let near_end = before_end.map(|distance| Offset(end.0.saturating_sub(distance)));
-            offsets.insert(partition.partition, near_end.map_or(offset, |near_end| near_end.max(offset)));
-        }
-        Ok(offsets)
+        position.resolve(self.cluster, self.topic, partitions, self.isolation_level).await
     }
 
     /// Adds the name of the topic to each partition.
@@ -179,19 +151,6 @@ pub(super) async fn read_for(
         Some(wait) => tokio::time::timeout(wait, reading).await.unwrap_or(Ok(())),
         None => reading.await,
     }
-}
-
-/// Returns the `requested` partitions of a topic, or all of them if none is requested.
-pub(crate) fn select_partitions(
-    topic: &TopicMetadata,
-    requested: &[i32],
-) -> Result<Vec<PartitionId>, Failure> {
-    let is_missing = |partition: &PartitionId| topic.partition(*partition).is_none();
-    if let Some(partition) = requested.iter().map(|id| PartitionId(*id)).find(is_missing) {
-        let (topic, partitions) = (topic.name.to_string(), topic.partitions.len());
-        return Err(ClusterError::UnknownPartition { topic, partition, partitions }.into());
-    }
-    Ok(topic.partition_ids().filter(|id| requested.is_empty() || requested.contains(&id.0)).collect())
 }
 
 /// Returns the end offsets of the partitions whose range is not empty.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use common::TopicName;
 use itertools::Itertools as _;
 use kafka_client::{Cluster, cluster::TopicMetadata};
+use operations::topics::lookup::find_topic;
 use regex::Regex;
 
-use crate::{exit::Failure, kafka::find_topic};
+use crate::exit::Failure;
 
 /// Finds each topic of a comma-separated list once.
 pub(super) async fn find_named(cluster: &Cluster, names: &str) -> Result<Vec<Arc<TopicMetadata>>, Failure> {

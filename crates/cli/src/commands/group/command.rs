@@ -3,14 +3,14 @@
 use clap::{Args, Subcommand};
 use http_api::groups::{GroupListEntry, GroupsQuery, ResetGroupRequest, ResetTo, ResetTopic};
 use metadata_client::api;
+use operations::{brokers::Brokers, groups::wait::wait_for_group};
 
 use super::{
-    brokers::Brokers,
     copy::CopyArgs,
     dead::DeadCommand,
     delete_offsets::DeleteOffsetsArgs,
     render::{GroupList, GroupView, ResetView},
-    wait::wait_for_group,
+    topic_argument::parse_topic,
 };
 use crate::{
     commands::shared::{
@@ -21,7 +21,7 @@ use crate::{
     },
     connection::ConnectionArgs,
     exit::Failure,
-    output::say,
+    output::{notify, say},
     watch::WatchArgs,
 };
 
@@ -119,7 +119,7 @@ impl GroupCommand {
             Self::Reset(args) => args.run(connection).await,
             Self::Copy(args) => args.run(connection).await,
             Self::DeleteOffsets(args) => Box::pin(args.run(connection)).await,
-            Self::Wait { group } => wait_for_group(&group, connection).await,
+            Self::Wait { group } => wait_for_group(&group, connection, notify).await,
             Self::Dead(command) => command.run(connection).await,
             Self::Delete { group } => {
                 let call = api::delete_group(&group).timeout(connection.retry_time());
@@ -197,16 +197,6 @@ fn parse_target(text: &str) -> Result<ResetTo, String> {
     }
 }
 
-pub(super) fn parse_topic(text: &str) -> Result<ResetTopic, String> {
-    let Some((topic, partitions)) = text.split_once(':') else {
-        return Ok(ResetTopic { topic: text.to_owned(), partitions: None });
-    };
-    let partition =
-        |text: &str| text.parse().map_err(|error| format!("invalid partition number `{text}`: {error}"));
-    let partitions = partitions.split(',').map(partition).collect::<Result<_, String>>()?;
-    Ok(ResetTopic { topic: topic.to_owned(), partitions: Some(partitions) })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -225,9 +215,5 @@ mod tests {
         for wrong in ["", "soon", "offset", "offset=x", "time=soon", "earliest=1"] {
             assert!(parse_target(wrong).is_err(), "{wrong}");
         }
-        let topic = parse_topic("orders:0,2").unwrap();
-        assert_eq!((topic.topic.as_str(), topic.partitions), ("orders", Some(vec![0, 2])));
-        assert_eq!(parse_topic("orders").unwrap().partitions, None);
-        assert!(parse_topic("orders:x").is_err());
     }
 }

@@ -10,10 +10,10 @@ use http_api::{
     records::{JsonBytes, RequestedFormat},
 };
 use metadata_client::api;
+use operations::brokers::Brokers;
 use record_io::describe_schema;
 use serde::Serialize;
 
-use super::brokers::Brokers;
 use crate::{
     commands::{
         shared::{

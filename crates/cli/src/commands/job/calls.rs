@@ -1,11 +1,10 @@
 //! Sends requests about jobs to any broker.
 
-use std::time::Duration;
-
 use metadata_client::Call;
+use operations::brokers::call_within;
 use serde::de::DeserializeOwned;
 
-use crate::{commands::group::Brokers, connection::ConnectionArgs, exit::Failure};
+use crate::{connection::ConnectionArgs, exit::Failure};
 
 /// Sends a request to any broker.
 pub(super) async fn call<T>(connection: &ConnectionArgs, call: Call<T>) -> Result<T, Failure>
@@ -13,16 +12,4 @@ where
     T: DeserializeOwned + 'static,
 {
     call_within(connection, call, connection.retry_time()).await
-}
-
-/// Sends a request to any broker and waits up to `timeout` for the response.
-pub(super) async fn call_within<T>(
-    connection: &ConnectionArgs,
-    call: Call<T>,
-    timeout: Duration,
-) -> Result<T, Failure>
-where
-    T: DeserializeOwned + 'static,
-{
-    Brokers::find(connection).await?.call(&call.timeout(timeout)).await
 }

@@ -21,6 +21,7 @@ use metadata_client::{
     Call,
     api::{self, queues},
 };
+use operations::{brokers::Brokers, topics::trim::count_records};
 use runtime::clock;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -35,11 +36,7 @@ use super::{
     worker::WorkArgs,
 };
 use crate::{
-    commands::{
-        group::Brokers,
-        shared::time::{parse_age, parse_due_time},
-        topic::trim::count_records,
-    },
+    commands::shared::time::{parse_age, parse_due_time},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,

@@ -5,11 +5,12 @@ use std::time::Duration;
 use clap::Args;
 use http_api::queues::{AckJobsRequest, FailJobsRequest, TakeRequest};
 use metadata_client::api::queues;
+use operations::brokers::call_within;
 use runtime::clock;
 use uuid::Uuid;
 
 use super::{
-    calls::{call, call_within},
+    calls::call,
     render::{AckedJobs, FailedJobs, TakenJobs},
 };
 use crate::{

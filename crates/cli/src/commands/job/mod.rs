@@ -3,7 +3,6 @@
 mod advice;
 mod calls;
 mod command;
-mod error_output;
 mod lease;
 mod redrive;
 mod render;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use clap::Args;
 use http_api::queues::{JobInfo, JobState, QueueInfo};
 use metadata_client::api::queues;
+use operations::brokers::Brokers;
 use tokio::time::{Instant, sleep};
 
 use super::render::state_name;
 use crate::{
-    commands::group::Brokers,
     connection::ConnectionArgs,
     exit::Failure,
     output::{count, say},

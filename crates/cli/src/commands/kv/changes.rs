@@ -11,7 +11,7 @@ use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
 
-use super::command::list_all;
+use super::listing::list_all;
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,

@@ -14,13 +14,14 @@ use http_api::{
 };
 use metadata_client::{MetadataClient, api};
 use runtime::clock;
-use serde_json::value::{RawValue, to_raw_value};
 
 use super::{
     changes,
     delete::DeleteArgs,
+    listing::list_all,
     lock::{ElectArgs, LockArgs},
     sender::{KvSender, SenderArgs},
+    value::parse_value,
 };
 use crate::{commands::shared::time::parse_age, connection::ConnectionArgs, exit::Failure, watch::WatchArgs};
 
@@ -154,29 +155,6 @@ async fn list(client: &MetadataClient, prefix: &str) -> Result<KeyList, Failure>
     list_all(client, KeysQuery { prefix: prefix.to_owned(), ..KeysQuery::default() }).await
 }
 
-/// Returns the keys of all pages of a query.
-pub(super) async fn list_all(client: &MetadataClient, mut query: KeysQuery) -> Result<KeyList, Failure> {
-    let mut all = client.call(&api::kv::list(&query)).await?;
-    // The next page may come from another node, which must be at least as up to date as the node
-    // that served the first page.
-    query.min_revision = Some(all.revision);
-    while let Some(next) = all.next.take() {
-        query.after = next;
-        let page = client.call(&api::kv::list(&query)).await?;
-        all.keys.extend(page.keys);
-        all.next = page.next;
-    }
-    Ok(all)
-}
-
-/// Parses a value as JSON. Any other text becomes a string.
-pub(super) fn parse_value(text: String) -> Result<Box<RawValue>, Failure> {
-    if serde_json::from_str::<serde_json::Value>(&text).is_ok() {
-        return RawValue::from_string(text.trim().to_owned()).map_err(Failure::usage);
-    }
-    to_raw_value(&text).map_err(Failure::usage)
-}
-
 fn read_batch(file: &str) -> Result<BatchRequest, Failure> {
     let text = if file == "-" {
         let mut text = String::new();
@@ -186,16 +164,4 @@ fn read_batch(file: &str) -> Result<BatchRequest, Failure> {
     };
     let text = text.map_err(|error| Failure::usage(format!("cannot read {file}: {error}")))?;
     serde_json::from_str(&text).map_err(|error| Failure::usage(format!("invalid batch in {file}: {error}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_are_json_or_text() {
-        for (text, json) in [(" [1.0] ", "[1.0]"), ("alice", "\"alice\""), ("\"7\"", "\"7\""), ("", "\"\"")] {
-            assert_eq!(parse_value(text.to_owned()).unwrap().get(), json);
-        }
-    }
 }

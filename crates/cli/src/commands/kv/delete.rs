@@ -10,7 +10,7 @@ use metadata_client::api;
 use metadata_core::kv::limits::BATCH_OPERATIONS_MAX;
 
 use super::{
-    command::list_all,
+    listing::list_all,
     sender::{KvSender, SenderArgs},
 };
 use crate::{

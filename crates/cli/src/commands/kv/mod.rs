@@ -3,9 +3,11 @@
 mod changes;
 mod command;
 mod delete;
+mod listing;
 mod lock;
 mod render;
 mod report;
 mod sender;
+mod value;
 
 pub(crate) use command::KvCommand;

@@ -1,13 +1,10 @@
 //! `dmq metadata`: shows the cluster metadata at any point in time, and the history of changes with
 //! their times and authors. `diff` and `recover` have their own files.
 
-use std::{
-    io::{self, Write},
-    str::FromStr,
-};
+use std::io::{self, Write};
 
 use clap::{Args, Subcommand};
-use common::{BrokerId, MetadataVersion};
+use common::BrokerId;
 use explain::history::{DrillRecord, History, HistoryReader, HistoryRow, HistoryView};
 use http_api::{
     ClusterImage, HistoryEntry,
@@ -17,13 +14,10 @@ use http_api::{
 use metadata_client::{MetadataClient, api};
 use serde::{Serialize, Serializer};
 
-use super::{diff::DiffArgs, recover::RecoverArgs};
+use super::{diff::DiffArgs, moment::Moment, recover::RecoverArgs};
 use crate::{
     commands::{
-        shared::{
-            similar_names::{NameKind, warn_if_misspelled},
-            time::{TIME_FORMS, parse_time_ms},
-        },
+        shared::similar_names::{NameKind, warn_if_misspelled},
         topic::{count_topics, topics_table},
     },
     connection::ConnectionArgs,
@@ -89,27 +83,6 @@ pub(crate) struct HistoryArgs {
     limit: Option<u32>,
     #[command(flatten)]
     watch: WatchArgs,
-}
-
-/// A moment in the history.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Moment {
-    /// The moment at which the metadata had this version.
-    Version(MetadataVersion),
-    /// A timestamp, in Unix milliseconds.
-    Time(u64),
-}
-
-impl FromStr for Moment {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if let Ok(version) = text.parse() {
-            return Ok(Self::Version(MetadataVersion(version)));
-        }
-        let time = parse_time_ms(text).and_then(|time| u64::try_from(time).ok());
-        time.map(Self::Time).ok_or_else(|| format!("expected a metadata version or a time: {TIME_FORMS}"))
-    }
 }
 
 impl MetadataCommand {
@@ -287,16 +260,6 @@ impl Render for HistoryRows {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_moment_is_a_version_or_a_time() {
-        let since = |text: &str| text.parse::<Moment>();
-        assert_eq!(since("42"), Ok(Moment::Version(MetadataVersion(42))));
-        assert_eq!(since("2000-02-29T12:34:56Z"), Ok(Moment::Time(951_827_696_000)));
-        assert!(matches!(since("15m"), Ok(Moment::Time(_))));
-        assert!(matches!(since("-15m"), Ok(Moment::Time(_))));
-        assert!(since("soon").is_err());
-    }
 
     fn parse(options: &[&str]) -> HistoryArgs {
         #[derive(clap::Parser)]

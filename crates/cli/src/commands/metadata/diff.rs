@@ -7,7 +7,7 @@ use http_api::{history::MetadataDiff, query::DiffQuery};
 use metadata_client::api;
 use serde::Serialize;
 
-use super::Moment;
+use super::moment::Moment;
 use crate::{
     connection::ConnectionArgs,
     exit::Failure,

@@ -2,6 +2,7 @@
 
 mod command;
 mod diff;
+mod moment;
 mod recover;
 
-pub(crate) use command::{MetadataCommand, Moment};
+pub(crate) use command::MetadataCommand;

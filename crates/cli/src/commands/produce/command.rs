@@ -13,11 +13,14 @@ use clap::{Args, ValueEnum};
 use common::PartitionId;
 use explain::text::shell_word;
 use kafka_client::{ProduceError, Producer, ProducerOptions, producer::partition_of_key};
+use operations::topics::lookup::find_topic;
 use record_io::{
+    RECORD_BYTES_MAX,
     deliveries::{Deliveries, Importance, PartitionSummary},
     input::InputOptions,
     placement::{KeyPartitioner, partition_by_crc32},
-    sender::{LineSender, SendError, SendPlan},
+    send_error::SendError,
+    sender::{LineSender, SendPlan},
 };
 use serde::Serialize;
 use settings::Quantity;
@@ -28,12 +31,9 @@ use crate::{
     commands::shared::time::{parse_time, parse_timeout},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
-    kafka::{AcksArg, BootstrapArgs, CompressionArg, find_topic},
+    kafka::{AcksArg, BootstrapArgs, CompressionArg},
     output::{Render, Table, count, or_dash, say},
 };
-
-/// Maximum size of a record, in bytes. The topic decides whether it accepts a large one.
-pub(crate) const RECORD_BYTES_MAX: usize = 32 << 20;
 
 /// Interval at which to check whether the producer is retrying.
 const RETRY_CHECK_INTERVAL: Duration = Duration::from_millis(500);

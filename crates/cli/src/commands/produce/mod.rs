@@ -3,4 +3,4 @@
 mod command;
 mod schemas;
 
-pub(crate) use command::{ProduceCommand, RECORD_BYTES_MAX, separator_in_format};
+pub(crate) use command::{ProduceCommand, separator_in_format};

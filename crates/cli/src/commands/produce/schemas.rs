@@ -1,15 +1,15 @@
 //! Loads the schemas with which `dmq produce` encodes keys and values.
 
 use clap::Args;
-use http_api::schemas::VersionSelector;
 use kafka_client::Cluster;
-use record_io::encoder::{Encoder, LoadedVersion, VersionName};
-
-use crate::{
-    commands::schema::{Registry, VersionArg, name_version},
-    connection::ConnectionArgs,
-    exit::Failure,
+use operations::schemas::registry::{Registry, VersionArg, name_version};
+use record_io::{
+    encoder::{Encoder, LoadedVersion},
+    schemas::VersionName,
 };
+use registry::VersionSelector;
+
+use crate::{connection::ConnectionArgs, exit::Failure};
 
 /// The options that select schemas.
 #[derive(Debug, Args)]

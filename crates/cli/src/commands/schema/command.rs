@@ -1,12 +1,12 @@
 //! The subcommands of `dmq schema`.
 
 use clap::Subcommand;
+use operations::schemas::registry::Registry;
 
 use super::{
     check::{AddArgs, CheckArgs},
     config::ConfigArgs,
     delete::DeleteArgs,
-    registry::Registry,
     show::{DiffArgs, GetArgs, ListArgs},
     transfer::TransferArgs,
     usage,

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 
 use clap::Args;
 use common::schemas::{CompatibilityLevel, CompatibilityPolicy, RegistryMode};
-use http_api::schemas::{ConfigUpdate, ContextName, RegistryConfig, Scope};
+use operations::schemas::registry::{Registry, unless_missing};
+use registry::{ConfigUpdate, ContextName, RegistryConfig, Scope};
 use serde::Serialize;
 
-use super::registry::{Registry, unless_missing};
 use crate::{
     exit::Failure,
     output::{Format, Render, Table, say},

@@ -11,15 +11,14 @@ use common::{
     SchemaId,
     schemas::{CompatibilityLevel, CompatibilityReport, SchemaFormat, SchemaKey},
 };
-use http_api::schemas::{ContextName, RegistryQuery, SchemaVersion, Scope, Subject, VersionSelector};
+use http_api::schemas::RegistryQuery;
+use operations::schemas::registry::{Registry, VersionArg, name_version, parse_details};
+use registry::{ContextName, SchemaVersion, Scope, Subject, VersionSelector};
 use schema_formats::{EarlierVersion, Schema, Steps, TextForm, check_compatibility};
 use serde::Serialize;
 use similar::TextDiff;
 
-use super::{
-    files::FileOptions,
-    registry::{Registry, VersionArg, name_version, parse_details},
-};
+use super::file_args::FileArgs;
 use crate::{
     commands::utc,
     exit::Failure,
@@ -176,7 +175,7 @@ pub(crate) struct DiffArgs {
     #[arg(value_name = "VERSION|FILE", num_args = 0..=2)]
     sides: Vec<String>,
     #[command(flatten)]
-    options: FileOptions,
+    options: FileArgs,
 }
 
 #[derive(Debug, Serialize)]
@@ -204,9 +203,10 @@ impl DiffArgs {
                 let new = registry.version(subject, selector).await?;
                 (format!("{subject}:{}", new.version), registry.parse(&new).await?)
             }
-            Err(_) => {
-                (new.to_owned(), self.options.load(registry, subject, Path::new(new)).await?.main.schema)
-            }
+            Err(_) => (
+                new.to_owned(),
+                self.options.to_options().load(registry, subject, Path::new(new)).await?.main.schema,
+            ),
         };
         // Users who may read a subject cannot always read its settings.
         let config = registry.client.config(&Scope::Subject(subject.clone()), true).await.unwrap_or_default();

@@ -5,12 +5,10 @@ use std::{
     path::PathBuf,
 };
 
-use backup::{
-    BackupError, Controllers,
-    schemas::{RegistryContent, SchemaRegistry, export, import},
-};
+use backup::Controllers;
 use clap::Args;
-use http_api::schemas::{ContextName, ImportReport};
+use feature_state::schemas::{RegistryContent, SchemaRegistry, export, import, prepare_import};
+use registry::{ContextName, ImportReport};
 use serde::Serialize;
 
 use crate::{
@@ -39,21 +37,15 @@ pub(crate) struct TransferArgs {
 impl TransferArgs {
     pub(crate) async fn import(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (own, other) = self.connect(connection).await?;
-        let mut content = self.read(&other).await?;
-        let copy = async {
-            // Modes are read with the names at the source, so this precedes the move.
-            other.add_read_only_subjects(&mut content).await?;
-            content = self.move_to_context(std::mem::take(&mut content))?;
-            content.spare_settings_of(&(&own.subjects().await? - &content.subjects()));
-            import(&own, &content, self.execution.is_dry_run()).await
-        };
-        let report = copy.await.map_err(failure)?;
+        let content = self.read(&other).await?;
+        let content = prepare_import(&other, &own, content, &self.context()).await.map_err(failure)?;
+        let report = import(&own, &content, self.execution.is_dry_run()).await.map_err(failure)?;
         self.finish(connection, &content, report)
     }
 
     pub(crate) async fn export(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let (own, other) = self.connect(connection).await?;
-        let mut content = self.move_to_context(self.read(&own).await?).map_err(failure)?;
+        let mut content = self.read(&own).await?.into_context(&self.context()).map_err(Failure::failed)?;
         let report = export(&other, &mut content, self.execution.is_dry_run()).await.map_err(failure)?;
         self.finish(connection, &content, report)
     }
@@ -77,9 +69,8 @@ impl TransferArgs {
         Ok(content)
     }
 
-    fn move_to_context(&self, content: RegistryContent) -> Result<RegistryContent, BackupError> {
-        let moved = content.into_context(self.into_context.as_ref().unwrap_or(&ContextName::DEFAULT));
-        moved.map_err(|error| BackupError::Request(error.to_string()))
+    fn context(&self) -> ContextName {
+        self.into_context.clone().unwrap_or(ContextName::DEFAULT)
     }
 
     fn finish(

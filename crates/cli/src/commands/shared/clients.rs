@@ -15,11 +15,11 @@ use http_api::{
     records::{ClientInfo, RecordTrace, TopicWriters},
 };
 use metadata_client::api;
+use operations::brokers::Brokers;
 
 use super::time::{age, utc};
 use crate::{
     Dmq,
-    commands::group::Brokers,
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, comma_separated, or_dash, say},

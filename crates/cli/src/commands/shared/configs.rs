@@ -14,15 +14,15 @@ use http_api::{
     group_configs::{AlterGroupConfigsRequest, GroupConfigsInfo},
 };
 use metadata_client::{CallError, api};
+use operations::{setting_names::expand_setting, topics::warnings::warn_about_settings};
 use serde::Serialize;
 use settings::SettingFamily;
 
 use super::effective_configs::{EffectiveConfigs, describe_value};
 use crate::{
-    commands::topic::{parse_setting, warn_about_settings},
     connection::ConnectionArgs,
     exit::{Exit, Failure},
-    output::{Render, Table, count, say},
+    output::{Render, Table, count, notify, say},
 };
 
 /// The setting whose effective value is capped at the number of replicas.
@@ -69,7 +69,7 @@ impl ConfigArgs {
                 let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
                 let altered = client.call(&api::alter_topic(&topic, &request)).await;
                 let topic = altered.map_err(refused)?;
-                warn_about_settings(&topic);
+                warn_about_settings(&topic, notify);
                 StoredConfigs::Topic(topic)
             }
             ConfigOwner::Brokers(broker) if configs.is_empty() => {
@@ -131,34 +131,17 @@ pub(crate) fn merge_changes(
     Ok(changes)
 }
 
-/// Converts a Kafka setting in hours or minutes to its `.ms` equivalent, keeping the unit in the
-/// value: `log.retention.hours=48` becomes `log.retention.ms=48h`. Returns `None` if no such
-/// conversion applies.
-pub(crate) fn convert_to_ms(family: SettingFamily, name: &str, value: &str) -> Option<(String, String)> {
-    let in_hours = name.strip_suffix(".hours").map(|start| (start, "h"));
-    let (start, unit) = in_hours.or_else(|| name.strip_suffix(".minutes").map(|start| (start, "m")))?;
-    if family.setting(name).is_some() {
-        return None;
+/// Parses `NAME=VALUE`.
+pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err("expected NAME=VALUE, as in retention.ms=7d".to_owned()),
     }
-    let setting = family.setting(&format!("{start}.ms"))?;
-    let number: i64 = value.trim().parse().ok()?;
-    // -1 means unlimited.
-    let value = if number < 0 { number.to_string() } else { format!("{number}{unit}") };
-    Some((setting.name.to_owned(), value))
 }
 
-/// Expands a short name such as `retention`, and converts `7d` or `1GiB` to the number that the
-/// cluster stores. Leaves unknown names and invalid values to the controller, which may be newer.
-pub(crate) fn complete_setting(family: SettingFamily, (name, value): (String, String)) -> (String, String) {
-    if let Some((known, converted)) = convert_to_ms(family, &name, &value) {
-        say!("`{name}={value}` stands for `{known}={converted}`");
-        return complete_setting(family, (known, converted));
-    }
-    let Some(setting) = family.setting_for(&name, &value) else { return (name, value) };
-    if setting.name != name {
-        say!("`{name}` stands for `{}`", setting.name);
-    }
-    (setting.name.to_owned(), setting.without_unit(&value).unwrap_or(value))
+/// Expands a setting from the command line, and prints the names that this changes.
+pub(crate) fn complete_setting(family: SettingFamily, setting: (String, String)) -> (String, String) {
+    expand_setting(family, setting, notify)
 }
 
 /// Adds a suggestion to the error for a setting that the controller refused.
@@ -224,6 +207,12 @@ mod tests {
     }
 
     #[test]
+    fn a_setting_is_a_name_and_a_value() {
+        assert_eq!(parse_setting("a=b=c").unwrap(), ("a".to_owned(), "b=c".to_owned()));
+        assert!(parse_setting("a").unwrap_err().contains("NAME=VALUE"));
+    }
+
+    #[test]
     fn names_and_values_are_completed() {
         let changes =
             merge(SettingFamily::Topic, &["retention=7d", "segment.bytes=1GiB", "x=7d"], &["log.roll.ms"]);
@@ -237,19 +226,6 @@ mod tests {
         assert_eq!(changes, expected.map(owned).into());
         let changes = merge(SettingFamily::Broker, &["retention.ms=1h"], &[]);
         assert_eq!(changes.get("log.retention.ms"), Some(&Some("3600000".to_owned())));
-    }
-
-    #[test]
-    fn settings_in_hours_and_minutes_are_converted_to_milliseconds() {
-        let changes = merge(SettingFamily::Broker, &["log.retention.hours=48", "log.roll.hours=1"], &[]);
-        assert_eq!(changes.get("log.retention.ms"), Some(&Some("172800000".to_owned())));
-        assert_eq!(changes.get("log.roll.ms"), Some(&Some("3600000".to_owned())));
-        let converted = |name, value| convert_to_ms(SettingFamily::Broker, name, value);
-        let unlimited = Some(("log.retention.ms".to_owned(), "-1".to_owned()));
-        assert_eq!(converted("log.retention.minutes", "-1"), unlimited);
-        assert_eq!(converted("offsets.retention.minutes", "60"), None, "this setting exists");
-        assert_eq!(converted("log.retention.hours", "two"), None);
-        assert_eq!(converted("colour.hours", "2"), None);
     }
 
     #[test]
@@ -274,5 +250,12 @@ mod tests {
         assert!(value.ends_with("the value can have a unit, as in 90m, 12h or 7d"), "{value}");
         let other = message("colour", "unknown topic setting `colour`");
         assert!(other.ends_with("lists all settings"), "{other}");
+    }
+
+    #[test]
+    fn changes_in_hours_are_stored_in_milliseconds() {
+        let changes = merge(SettingFamily::Broker, &["log.retention.hours=48", "log.roll.hours=1"], &[]);
+        assert_eq!(changes.get("log.retention.ms"), Some(&Some("172800000".to_owned())));
+        assert_eq!(changes.get("log.roll.ms"), Some(&Some("3600000".to_owned())));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use common::{BrokerId, Partition};
+use common::BrokerId;
 use explain::effective_settings::{EffectiveValue, SettingSource, has_effect_on_topics};
 use http_api::BrokerInfo;
 use kafka_client::{Address, Cluster, ConfigSource, ConfigValue, TopicConfigs};
@@ -48,7 +48,7 @@ impl EffectiveConfigs {
         let cluster = Cluster::new(bootstrap, BootstrapArgs::cluster_options(connection));
         let reported = cluster.topic_configs(name).await?;
         let mut effective = Self::new(name, &topic.configs, reported);
-        if let Some(replicas) = topic.partitions.iter().map(Partition::settled_replicas).min() {
+        if let Some(replicas) = topic.summary().replication_factor {
             effective.limit_min_insync_replicas(replicas);
         }
         Ok(effective)

@@ -7,4 +7,5 @@ pub(crate) mod configs;
 pub(crate) mod effective_configs;
 pub(crate) mod execution;
 pub(crate) mod similar_names;
+pub(super) mod source;
 pub(crate) mod time;

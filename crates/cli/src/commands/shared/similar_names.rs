@@ -6,26 +6,20 @@
 use std::time::Duration;
 
 use http_api::groups::GroupsQuery;
-use itertools::Itertools as _;
 use metadata_client::api;
+use operations::{
+    brokers::Brokers,
+    similar_names::{QUESTION, most_similar, suggest_among},
+};
 
 use crate::{
-    commands::group::Brokers,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::say,
 };
 
-/// The maximum number of suggestions.
-const SUGGESTIONS_MAX: usize = 3;
-
-/// Longer names are not compared, because the time grows with the product of two lengths.
-const NAME_BYTES_MAX: usize = 255;
-
 /// The longest time that a suggestion may delay a command.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
-
-const QUESTION: &str = "did you mean";
 
 /// The kind of thing that a name refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,22 +49,6 @@ pub(crate) fn warn_if_similar(name: &str, names: &[String]) {
     if !similar.is_empty() && !names.iter().any(|known| known == name) {
         say!("warning: `{name}` does not exist; {QUESTION} `{}`?", similar.join("` or `"));
     }
-}
-
-/// Adds the `known` names that resemble `name` as the second line of the message.
-pub(crate) fn suggest_among<'a>(
-    failure: Failure,
-    name: &str,
-    known: impl IntoIterator<Item = &'a str>,
-) -> Failure {
-    let similar = most_similar(name, known);
-    if similar.is_empty() {
-        return failure;
-    }
-    let question = format!("     {QUESTION} `{}`?", similar.join("` or `"));
-    let mut lines = failure.message.lines();
-    let message = lines.next().into_iter().chain([question.as_str()]).chain(lines).join("\n");
-    Failure { message, ..failure }
 }
 
 fn find_missing_name(message: &str) -> Option<(NameKind, &str)> {
@@ -105,40 +83,9 @@ async fn request_names(kind: NameKind, connection: &ConnectionArgs) -> Result<Ve
     })
 }
 
-/// Returns the names with the fewest differences from `name`, if these can be typing errors.
-fn most_similar<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
-    let typed = name.to_lowercase();
-    let errors_max = (typed.chars().count() / 3).clamp(1, 3);
-    let rank = |known: &'a str| {
-        let lower = known.to_lowercase();
-        // `orders` for `shop.orders` ranks after all typing errors.
-        let is_part = lower.split(['.', '-', '_']).any(|part| part == typed);
-        let is_close = lower.len().abs_diff(typed.len()) <= errors_max;
-        let errors = is_close.then(|| strsim::osa_distance(&typed, &lower));
-        let errors = errors.filter(|errors| *errors <= errors_max && *errors < typed.len());
-        errors.or_else(|| is_part.then_some(usize::MAX)).map(|errors| (errors, known))
-    };
-    let candidates = known.into_iter().filter(|known| *known != name && known.len() <= NAME_BYTES_MAX);
-    let best = candidates.filter_map(rank).min_set_by_key(|(errors, _)| *errors);
-    best.into_iter().map(|(_, known)| known).sorted_unstable().take(SUGGESTIONS_MAX).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_closest_names_are_suggested() {
-        let similar = |name| most_similar(name, ["users", "users-v2", "shop.orders", "b", "emails", "email"]);
-        assert_eq!(similar("user"), ["users"]);
-        assert_eq!(similar("USERS"), ["users"]);
-        assert_eq!(similar("uesrs"), ["users"]);
-        assert_eq!(similar("orders"), ["shop.orders"]);
-        assert_eq!(similar("emailz"), ["email", "emails"]);
-        for unrelated in ["payments", "a", ""] {
-            assert!(similar(unrelated).is_empty(), "{unrelated}");
-        }
-    }
 
     #[test]
     fn the_missing_name_is_the_last_one_before_the_verb() {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use common::{BrokerId, Offset, Partition, PartitionId, TopicId};
+use common::{BrokerId, Offset, PartitionId, TopicId};
 use explain::text;
 use http_api::{
     AlterTopicRequest, BrokerInfo, CreateTopicRequest, ErrorCode, TopicInfo, storage::TierStatus,
@@ -16,7 +16,11 @@ use http_api::{
 use kafka_client::{
     Address, Cluster, ClusterOptions, OffsetSpec, TopicPartition, disk_usage::partition_sizes,
 };
-use metadata_client::{MetadataClient, api};
+use metadata_client::{MetadataClient, api, topic_origin};
+use operations::topics::{
+    tier_sizes::{fetch_replicas, fetch_tier_sizes, sum_tier_sizes},
+    warnings::warn_about_settings,
+};
 use replica_mover::DiskReader;
 use serde::Serialize;
 use settings::{
@@ -33,16 +37,13 @@ use super::{
 };
 use crate::{
     Dmq,
-    commands::{
-        shared::{
-            clients::ProducersArgs,
-            configs::{ConfigArgs, ConfigOwner, complete_setting, explain_refusal, merge_changes},
-        },
-        tier::{fetch_replicas, fetch_tier_sizes, sum_tier_sizes},
+    commands::shared::{
+        clients::ProducersArgs,
+        configs::{ConfigArgs, ConfigOwner, complete_setting, explain_refusal, merge_changes, parse_setting},
     },
     connection::ConnectionArgs,
     exit::Failure,
-    output::{Format, Render, Table, comma_separated, count, or_dash, say},
+    output::{Format, Render, Table, comma_separated, count, notify, or_dash, say},
     watch::WatchArgs,
 };
 
@@ -215,7 +216,7 @@ impl TopicCommand {
                 let altered = client()?.call(&api::alter_topic(&name, &request)).await;
                 let topic = altered.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
                 say!("altered topic `{}`", topic.topic_name);
-                warn_about_settings(&topic);
+                warn_about_settings(&topic, notify);
                 connection.output.emit(&topic)
             }
             Self::Trim(args) => args.run(connection).await,
@@ -239,7 +240,7 @@ impl CreateArgs {
         if let Some(name) = &self.like {
             let model = client.call(&api::topic(name)).await?;
             partitions = partitions.or_else(|| i64::try_from(model.partitions.len()).ok());
-            let replicas = model.partitions.iter().map(Partition::settled_replicas).min();
+            let replicas = model.summary().replication_factor;
             replication_factor = replication_factor.or_else(|| i64::try_from(replicas?).ok());
             // Throttles name the replicas of the other topic.
             for (name, value) in
@@ -270,34 +271,9 @@ impl CreateArgs {
         }
         let topic = created.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
         say!("created topic `{}`", topic.topic_name);
-        warn_about_settings(&topic);
+        warn_about_settings(&topic, notify);
         connection.output.emit(&topic)
     }
-}
-
-/// Warns about settings that are accepted, but do not have the effect that they suggest.
-pub(crate) fn warn_about_settings(topic: &TopicInfo) {
-    if topic.configs.contains_key("schema.validation.mode")
-        && !SchemaValidation::new(&topic.configs).is_enabled()
-    {
-        say!(
-            "warning: `schema.validation.mode` has no effect on `{}` until you set \
-             `confluent.value.schema.validation=true`",
-            topic.topic_name
-        );
-    }
-    let replicas = topic.partitions.iter().map(Partition::settled_replicas).min();
-    if let Some(warning) = replicas.and_then(|replicas| min_insync_warning(&topic.configs, replicas)) {
-        say!("{warning}");
-    }
-}
-
-fn min_insync_warning(configs: &BTreeMap<String, String>, replicas: usize) -> Option<String> {
-    let required = configs.get("min.insync.replicas")?.trim().parse::<usize>().ok()?;
-    let replicas_text = count(replicas, "replica");
-    (required > replicas).then(|| {
-        format!("warning: `min.insync.replicas` is {required}; a topic with {replicas_text} uses {replicas}")
-    })
 }
 
 /// Reads the first and the next offset of each partition. Omits partitions whose leader does not
@@ -354,14 +330,6 @@ fn alter_request(
         ));
     }
     Ok(AlterTopicRequest { num_partitions, configs: changes, ..AlterTopicRequest::default() })
-}
-
-/// Parses `NAME=VALUE`.
-pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("expected NAME=VALUE, as in retention.ms=7d".to_owned()),
-    }
 }
 
 /// Parses a time, a size or `forever`. Each limit deletes records, so `forever` removes both.
@@ -433,14 +401,13 @@ pub(crate) fn topics_table(topics: &[TopicInfo]) -> Table<6> {
     let mut table =
         Table::new(["TOPIC", "PARTITIONS", "REPLICATION", "OFFLINE", "UNDER-REPLICATED", "CONFIGS"]);
     for topic in topics {
-        let offline = topic.partitions.iter().filter(|partition| partition.leader.is_none()).count();
-        let under = topic.partitions.iter().filter(|p| p.isr.len() < p.settled_replicas()).count();
+        let summary = topic.summary();
         table.row([
             topic.topic_name.to_string(),
             topic.num_partitions.to_string(),
             topic.current_replication_factor().to_string(),
-            offline.to_string(),
-            under.to_string(),
+            summary.offline.to_string(),
+            summary.under_replicated.to_string(),
             settings(&topic.configs),
         ]);
     }
@@ -610,7 +577,7 @@ pub(crate) async fn describe_topic(
     let brokers = client.call(&api::brokers()).await.unwrap_or_default();
     let replicas = fetch_replicas(client.http(), &brokers, Some(&topic.topic_name));
     let (mut offsets, replicas) = tokio::join!(fetch_offsets(&topic, &brokers), replicas);
-    let markers = backup::restore::find_markers(client, &topic).await;
+    let markers = topic_origin::find_markers(client, &topic).await;
     offsets.iter_mut().for_each(|offsets| offsets.marker = markers.get(&offsets.partition).copied());
     let tier = sum_tier_sizes(&replicas).get(&topic.topic_id).copied();
     let kept = KeptRecords::new(replicas.into_iter().filter_map(|it| Some((it.partition, it.kept_because?))));
@@ -627,8 +594,6 @@ mod tests {
 
     #[test]
     fn errors_describe_the_expected_argument() {
-        assert_eq!(parse_setting("a=b=c").unwrap(), ("a".to_owned(), "b=c".to_owned()));
-        assert!(parse_setting("a").unwrap_err().contains("NAME=VALUE"));
         assert_eq!(
             parse_assignment("1,2;2,1").unwrap().0,
             [[BrokerId(1), BrokerId(2)], [BrokerId(2), BrokerId(1)]]
@@ -655,14 +620,5 @@ mod tests {
         assert!(alter_request(None, vec![("a".into(), "b".into())], vec!["a".into()]).is_err());
         let request = alter_request(Some(4), vec![], vec!["a".into()]).unwrap();
         assert_eq!(request.configs.get("a"), Some(&None));
-    }
-
-    #[test]
-    fn too_large_min_insync_replicas_cause_a_warning() {
-        let configs = BTreeMap::from([("min.insync.replicas".to_owned(), "4".to_owned())]);
-        let warning = min_insync_warning(&configs, 3).unwrap();
-        assert!(warning.ends_with("a topic with 3 replicas uses 3"), "{warning}");
-        assert_eq!(min_insync_warning(&configs, 4), None);
-        assert_eq!(min_insync_warning(&BTreeMap::new(), 1), None);
     }
 }

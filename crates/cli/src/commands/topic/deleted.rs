@@ -5,17 +5,18 @@ use std::io::{self, Write};
 use backup::Controllers;
 use clap::Args;
 use common::TopicId;
+use feature_state::jobs::check_restored_name;
 use http_api::{
     ErrorCode,
     query::{Consistency, ReadQuery},
     topics::{DeletedTopic, RestoreTopicRequest},
 };
 use metadata_client::{CallError, MetadataClient, api};
+use operations::{similar_names::suggest_among, topics::trim::is_unused};
 use serde::Serialize;
 
-use super::trim::is_unused;
 use crate::{
-    commands::{shared::similar_names::suggest_among, utc},
+    commands::utc,
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, say},
@@ -145,14 +146,11 @@ impl RestoreArgs {
             ));
             return Err(suggest_among(failure, name, deleted.iter().map(|it| it.topic.topic_name.as_str())));
         };
-        if let Some(name) = self.new_name.as_ref().filter(|name| *name != found.topic.topic_name.as_str()) {
+        if let Some(name) = &self.new_name {
             let controllers = Controllers { metadata: client.clone(), http: connection.http() };
-            if let Some(target) = controllers.delay_queues().await.map_err(Failure::failed)?.get(name) {
-                return Err(Failure::failed(format!(
-                    "queue `{name}` would deliver all records of the restored topic to `{target}`; \
-                     choose another name with --as"
-                )));
-            }
+            check_restored_name(&controllers, &found.topic.topic_name, name)
+                .await
+                .map_err(Failure::failed)?;
         }
         let request = RestoreTopicRequest { topic_name: self.new_name, force: self.force };
         let topic = match client.call(&api::restore_topic(found.topic.topic_id, &request)).await {

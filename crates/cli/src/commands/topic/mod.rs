@@ -5,8 +5,6 @@ mod copy;
 pub(crate) mod deleted;
 mod kept;
 mod replicas;
-pub(crate) mod trim;
+mod trim;
 
-pub(crate) use command::{
-    TopicCommand, count_topics, describe_topic, parse_setting, topics_table, warn_about_settings,
-};
+pub(crate) use command::{TopicCommand, count_topics, describe_topic, topics_table};

@@ -2,7 +2,6 @@
 //! and replicas.
 
 use std::{
-    collections::BTreeSet,
     io::{self, Write},
     str::FromStr,
 };
@@ -15,6 +14,7 @@ use http_api::{
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo, ReassignmentRequest},
 };
 use metadata_client::{MetadataClient, api};
+use operations::topics::replica_counts::check_replica_counts;
 use replica_mover::{DEFAULT_THROTTLE, THROTTLE_MAX};
 use serde::Serialize;
 use settings::Quantity;
@@ -129,12 +129,12 @@ impl ReplicaCommand {
         match self {
             Self::Elect(elect) => elect.run(&client, connection).await,
             Self::Reassign { moves, force } => {
+                let to_request = |it: PartitionMove| request(it.partition, Some(it.replicas));
+                let moves = moves.into_iter().map(to_request).collect::<Result<Vec<_>, _>>()?;
                 if !force {
                     check_replica_counts(&client, &moves).await?;
                 }
-                let to_request = |it: PartitionMove| request(it.partition, Some(it.replicas));
-                let moves: Result<_, _> = moves.into_iter().map(to_request).collect();
-                reassign(&client, connection, moves?).await
+                reassign(&client, connection, moves).await
             }
             Self::CancelReassign { partitions } => {
                 let moves: Result<_, _> =
@@ -181,35 +181,6 @@ pub(super) async fn add_replicas(
 ) -> Result<(), Failure> {
     let topic = connection.client()?.call(&api::topic(name)).await?;
     MoveArgs::with_throttle(throttle).run(Goal::Replicate(&topic.topic_name, factor.into()), connection).await
-}
-
-/// Refuses moves that reduce the number of replicas. The list replaces all of them, which is easy
-/// to overlook.
-async fn check_replica_counts(client: &MetadataClient, moves: &[PartitionMove]) -> Result<(), Failure> {
-    let mut reductions = Vec::new();
-    for name in moves.iter().map(|it| &it.partition.topic).collect::<BTreeSet<_>>() {
-        let topic = match client.call(&api::topic(name.as_str())).await {
-            // The controller reports this for each move.
-            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => continue,
-            topic => topic?,
-        };
-        for PartitionMove { partition, replicas } in moves.iter().filter(|it| it.partition.topic == *name) {
-            let current = topic.partitions.iter().find(|it| Some(it.id) == partition.partition);
-            if let Some(current) = current.filter(|it| replicas.len() < it.settled_replicas()) {
-                let from = count(current.settled_replicas(), "replica");
-                let to = replicas.len();
-                reductions.push(format!("{name}:{} would go from {from} to {to}", current.id));
-            }
-        }
-    }
-    if reductions.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::failed(format!(
-        "{}; nothing was changed\n     list all brokers that keep a replica, or add --force to delete the other \
-         replicas",
-        reductions.join(", ")
-    )))
 }
 
 fn request(name: PartitionName, replicas: Option<Vec<BrokerId>>) -> Result<ReassignmentRequest, Failure> {

@@ -6,16 +6,13 @@ use clap::{Args, Subcommand};
 use common::PartitionId;
 use explain::text::shell_word;
 use kafka_client::{Cluster, TopicPartition, TransactionDescription, TransactionFilter};
+use operations::topics::lookup::find_topic;
 use runtime::clock;
 
 use super::render::{HangingList, TransactionList, TransactionView};
 use crate::{
-    commands::shared::time::parse_age,
-    connection::ConnectionArgs,
-    exit::Failure,
-    kafka::{BootstrapArgs, find_topic},
-    output::say,
-    watch::WatchArgs,
+    commands::shared::time::parse_age, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
+    output::say, watch::WatchArgs,
 };
 
 /// The states of a transactional id, as Kafka names them.

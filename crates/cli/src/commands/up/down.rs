@@ -8,14 +8,18 @@ use std::{
 
 use clap::Args;
 use common::Endpoint;
-use local_cluster::{ControlClient, supervisor::relative};
-use tokio::{net::TcpStream, time::timeout};
-
-use super::{
+use launcher::up::{
     data_removal::delete_data,
     up_cluster::{UpCluster, down_command, find_cluster_directory},
 };
-use crate::{connection::ConnectionArgs, exit::Failure, output::say};
+use local_cluster::{ControlClient, supervisor::relative};
+use tokio::{net::TcpStream, time::timeout};
+
+use crate::{
+    connection::ConnectionArgs,
+    exit::Failure,
+    output::{notify, say},
+};
 
 /// How long to wait for a metadata node to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +46,7 @@ impl DownCommand {
                 ));
             }
             connection.nodes()?;
-            match UpCluster::find_connected(connection) {
+            match find_connected(connection) {
                 Some(cluster) => cluster.control.directory().to_owned(),
                 None => return report_unmanaged(connection).await,
             }
@@ -64,7 +68,7 @@ impl DownCommand {
             (false, _) => report_stopped(&shown, connection),
         }
         if self.delete_data && directory.exists() {
-            delete_data(&directory)?;
+            delete_data(&directory, notify)?;
         }
         Ok(())
     }
@@ -87,10 +91,15 @@ async fn report_unmanaged(connection: &ConnectionArgs) -> Result<(), Failure> {
 
 fn report_stopped(directory: &Path, connection: &ConnectionArgs) {
     say!("No cluster is running in {}.", directory.display());
-    if let Some(other) = UpCluster::find_connected(connection) {
+    if let Some(other) = find_connected(connection) {
         say!(
             "To stop the one that other commands connect to, use `{}`.",
             down_command(other.control.directory())
         );
     }
+}
+
+/// Finds the cluster that the options refer to, if `dmq up` runs it on this machine.
+pub(crate) fn find_connected(connection: &ConnectionArgs) -> Option<UpCluster> {
+    UpCluster::search(&connection.nodes().ok()?, connection.services.as_deref())
 }

@@ -3,13 +3,14 @@
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},
-    time::Duration,
 };
 
+use chrono::{DateTime, SecondsFormat};
 use explain::text::shell_word;
 use http_api::logs::LogLevel;
+use launcher::up::{detach::is_detached, run::ReadyCluster, up_cluster::down_command};
 use local_cluster::{
-    LocalCluster, OutputLine,
+    OutputLine,
     client_files::{CURL_FILE, JAVA_FILE, LIBRDKAFKA_FILE},
     log_files::parse_line,
     supervisor::{Reporter, relative},
@@ -17,7 +18,6 @@ use local_cluster::{
 use serde::Serialize;
 use settings::services_json::SecurityMode;
 
-use super::{console::LocalConsole, detach::is_detached, plan::ClusterPlan, up_cluster::down_command};
 use crate::{
     output::{Render, Table, count, or_dash, say},
     services::{CLUSTER_DIRECTORY, SERVICES_FILE},
@@ -57,12 +57,8 @@ struct Endpoint {
 }
 
 impl UpView {
-    pub(super) fn new(
-        cluster: &LocalCluster,
-        plan: &ClusterPlan,
-        start_time: Duration,
-        console: Option<&LocalConsole>,
-    ) -> Self {
+    pub(super) fn new(ready: &ReadyCluster<'_>) -> Self {
+        let ReadyCluster { cluster, plan, start_time, console_url } = ready;
         let config = cluster.config();
         // Show `https` only if the cluster requires TLS.
         let scheme = if config.security.mode == SecurityMode::Required { "https" } else { "http" };
@@ -81,8 +77,8 @@ impl UpView {
         let brokers = config.brokers.iter();
         Self {
             cluster_id: config.cluster_id.to_string(),
-            ready_ms: runtime::clock::as_ms(start_time),
-            console: console.map(LocalConsole::url),
+            ready_ms: runtime::clock::as_ms(*start_time),
+            console: console_url.clone(),
             schema_registry: config.brokers.first().map(|broker| client_url(&broker.url)),
             metadata_nodes: nodes
                 .map(|node| endpoint(format!("metadata-{}", node.id), &node.url, None))
@@ -246,6 +242,27 @@ impl LineFormatter {
     fn paint(&self, color: u8, text: &str) -> String {
         if self.colored { format!("\u{1b}[{color}m{text}\u{1b}[0m") } else { text.to_owned() }
     }
+}
+
+/// Writes the events of the supervisor as log lines.
+pub(super) struct LogReporter;
+
+impl Reporter for LogReporter {
+    fn inform(&self, text: &str) {
+        write_line("INFO", text);
+    }
+
+    fn warn(&self, text: &str) {
+        write_line("WARN", text);
+    }
+
+    /// Each process has its own log.
+    fn log(&self, _line: &OutputLine) {}
+}
+
+fn write_line(level: &str, text: &str) {
+    let time = DateTime::from_timestamp_millis(runtime::clock::unix_ms().cast_signed()).unwrap_or_default();
+    say!("{}  {level} supervisor: {}", time.to_rfc3339_opts(SecondsFormat::Millis, true), text.trim_start());
 }
 
 #[cfg(test)]

@@ -103,6 +103,12 @@ impl Consumer {
         wake
     }
 
+    /// Changes `fetch.max.bytes` for the following fetches.
+    pub fn set_fetch_max_bytes(&mut self, bytes: usize) {
+        self.has_changed |= self.options.fetch_max_bytes != bytes;
+        self.options.fetch_max_bytes = bytes;
+    }
+
     /// Whether the buffer is full, in which case no further fetches start.
     pub(super) fn is_full(&self) -> bool {
         self.ready_bytes >= self.options.fetch_max_bytes

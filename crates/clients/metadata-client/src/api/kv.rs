@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use common::{Revision, SessionId, pool::Owner};
-use http::Method;
 use http_api::{
     backups::KeyRevision,
     kv::{
@@ -12,7 +11,7 @@ use http_api::{
         DeleteResult, KeyInfo, KeyList, KeyQuery, KeysQuery, KvStatus, PutKeyRequest, SessionInfo,
         StartSessionRequest, WriteResult,
     },
-    paths,
+    routes,
 };
 
 use crate::call::Call;
@@ -22,32 +21,32 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a key.
 pub fn get(key: &str, query: &KeyQuery) -> Call<KeyInfo> {
-    Call::read(paths::kv_key(key)).query(query)
+    Call::to(&routes::GET_KEY, &[&key]).query(query)
 }
 
 /// Sets the value of a key.
 pub fn put(key: &str, request: &PutKeyRequest) -> Call<WriteResult> {
-    Call::write(Method::PUT, paths::kv_key(key)).json(request)
+    Call::to(&routes::PUT_KEY, &[&key]).json(request)
 }
 
 /// Adds to a number.
 pub fn add(key: &str, number: i64) -> Call<WriteResult> {
-    Call::write(Method::POST, paths::kv_key(key)).json(&AddRequest { add: number })
+    Call::to(&routes::ADD_TO_KEY, &[&key]).json(&AddRequest { add: number })
 }
 
 /// Deletes a key. If `if_revision` is set, the key must have that revision.
 pub fn delete(key: &str, if_revision: Option<Revision>) -> Call<DeleteResult> {
-    Call::write(Method::DELETE, paths::kv_key(key)).query(&DeleteKeyQuery { if_revision })
+    Call::to(&routes::DELETE_KEY, &[&key]).query(&DeleteKeyQuery { if_revision })
 }
 
 /// Returns the keys with a prefix.
 pub fn list(query: &KeysQuery) -> Call<KeyList> {
-    Call::read(paths::KV_KEYS).query(query)
+    Call::to(&routes::LIST_KEYS, &[]).query(query)
 }
 
 /// Performs several operations atomically.
 pub fn batch(request: &BatchRequest) -> Call<BatchResult> {
-    Call::write(Method::POST, paths::KV_BATCH).json(request)
+    Call::to(&routes::CHANGE_KEYS, &[]).json(request)
 }
 
 /// Like [`batch`], but charges the keys to `owner`, even beyond its share. Only administrators can
@@ -58,35 +57,35 @@ pub fn restore(owner: Owner, request: &BatchRequest) -> Call<BatchResult> {
 
 /// Returns recent changes.
 pub fn changes(query: &ChangesQuery) -> Call<ChangeList> {
-    Call::read(paths::KV_CHANGES).query(query)
+    Call::to(&routes::LIST_KEY_CHANGES, &[]).query(query)
 }
 
 /// Starts a session.
 pub fn start_session(ttl_ms: u64) -> Call<SessionInfo> {
-    Call::write(Method::POST, paths::KV_SESSIONS).json(&StartSessionRequest { ttl_ms })
+    Call::to(&routes::START_SESSION, &[]).json(&StartSessionRequest { ttl_ms })
 }
 
 /// Renews a session.
 pub fn renew_session(session: SessionId) -> Call<SessionInfo> {
-    Call::write(Method::POST, paths::kv_session(session))
+    Call::to(&routes::RENEW_SESSION, &[&session])
 }
 
 /// Ends a session and deletes its keys.
 pub fn end_session(session: SessionId) -> Call<()> {
-    Call::write(Method::DELETE, paths::kv_session(session))
+    Call::to(&routes::END_SESSION, &[&session])
 }
 
 /// Returns the size and the revision of the store.
 pub fn status() -> Call<KvStatus> {
-    Call::read(paths::KV_STATUS)
+    Call::to(&routes::GET_KV_STATUS, &[])
 }
 
 /// Returns all keys at one revision. Only metadata nodes handle this call.
 pub fn snapshot() -> Call<KeyList> {
-    Call::read(paths::KEY_SNAPSHOT).timeout(SNAPSHOT_TIMEOUT)
+    Call::to(&routes::GET_KEY_SNAPSHOT, &[]).timeout(SNAPSHOT_TIMEOUT)
 }
 
 /// Gives all later changes a higher revision than this one. Only metadata nodes handle this call.
 pub fn raise_revision(revision: Revision) -> Call<KeyRevision> {
-    Call::write(Method::POST, paths::KEY_REVISION).json(&KeyRevision { revision })
+    Call::to(&routes::RAISE_KEY_REVISION, &[]).json(&KeyRevision { revision })
 }

@@ -5,9 +5,13 @@ use common::{
     SchemaId,
     schemas::{RegistryMode, SchemaKey},
 };
-use http_api::schemas::{
+use http_api::{
+    routes,
+    schemas::{RegistryQuery, paths},
+};
+use registry::{
     CompatibilityResult, ConfigUpdate, ContextName, ModeSetting, RegisteredSchema, RegistryConfig,
-    RegistryQuery, SchemaRequest, SchemaVersion, Scope, Subject, SubjectVersion, VersionSelector, paths,
+    SchemaRequest, SchemaVersion, Scope, Subject, SubjectVersion, VersionSelector,
 };
 
 use super::{RegistryCallError, RegistryClient};
@@ -17,18 +21,18 @@ type Result<T> = std::result::Result<T, RegistryCallError>;
 impl RegistryClient {
     /// Returns the contexts.
     pub async fn contexts(&self) -> Result<Vec<ContextName>> {
-        self.get(paths::CONTEXTS).await
+        self.get(routes::registry::LIST_CONTEXTS.path).await
     }
 
     /// Returns the subjects. Uses `subject_prefix`, `deleted` and `deleted_only`.
     pub async fn subjects(&self, query: &RegistryQuery) -> Result<Vec<Subject>> {
-        self.get(&format!("{}{query}", paths::SUBJECTS)).await
+        self.get(&format!("{}{query}", routes::registry::LIST_SUBJECTS.path)).await
     }
 
     /// Returns one page of at most 1,000 versions. Uses `subject_prefix`, `latest_only`, `deleted`,
     /// `details`, `offset` and `limit`.
     pub async fn schemas(&self, query: &RegistryQuery) -> Result<Vec<SchemaVersion>> {
-        self.get(&format!("{}{query}", paths::SCHEMAS)).await
+        self.get(&format!("{}{query}", routes::registry::LIST_SCHEMAS.path)).await
     }
 
     /// Returns the numbers of the versions. Uses `deleted` and `deleted_only`.
@@ -48,7 +52,7 @@ impl RegistryClient {
 
     /// Returns the ids of the schemas that reference a version.
     pub async fn referenced_by(&self, subject: &Subject, version: VersionSelector) -> Result<Vec<SchemaId>> {
-        self.get(&format!("{}/referencedby", paths::version(subject, version))).await
+        self.get(&routes::registry::LIST_REFERRERS.path_with(&[subject, &version])).await
     }
 
     /// Returns a schema. Uses `subject` and `format`.
@@ -58,7 +62,7 @@ impl RegistryClient {
 
     /// Returns the versions that have a schema. Uses `subject` and `deleted`.
     pub async fn versions_with_id(&self, id: SchemaId, query: &RegistryQuery) -> Result<Vec<SubjectVersion>> {
-        self.get(&format!("{}/versions{query}", paths::schema(SchemaKey::Id(id)))).await
+        self.get(&format!("{}{query}", routes::registry::LIST_VERSIONS_OF_ID.path_with(&[&id]))).await
     }
 
     /// Adds a version, or returns the one that has this schema. Older registries return only the

@@ -13,10 +13,8 @@ use ::http::{HeaderValue, Method, Uri, header::HOST};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http_api::{
-    Problem,
-    schemas::{RegistryCode, RegistryError},
-};
+use http_api::Problem;
+use registry::{RegistryCode, RegistryError};
 use serde::{Serialize, de::DeserializeOwned};
 use thiserror::Error;
 use tokio::time::{Instant, sleep};

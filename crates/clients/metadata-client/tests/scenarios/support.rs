@@ -117,7 +117,7 @@ impl Node {
 }
 
 async fn respond(State(script): State<Arc<Script>>, request: Request) -> Response {
-    if request.uri().path() == http_api::paths::CONTROLLER {
+    if request.uri().path() == http_api::routes::GET_CONTROLLER.path {
         let known = script.controller.lock().unwrap().clone();
         script.controller_request_received.notify_one();
         if script.refuses_logins.load(Ordering::Relaxed) {

@@ -1,5 +1,7 @@
 //! The enums [`Request`] and [`Reply`], and the trait [`Call`] that maps each request to its reply.
 
+use common::calls;
+
 use super::{
     ChangeShareStates, ChangeShareStatesReply, CollectGroupStats, CollectGroupStatsReply,
     ConsumerGroupDescribe, ConsumerGroupDescribeReply, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply,
@@ -11,7 +13,6 @@ use super::{
     StreamsGroupDescribeReply, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsTopicsCreated,
     StreamsTopicsCreatedReply, SyncGroup, SyncGroupReply, TxnOffsetCommit, TxnOffsetCommitReply,
 };
-use crate::calls::calls;
 
 calls! {
     JoinGroup => JoinGroupReply,

@@ -22,6 +22,7 @@ mod share_group_heartbeat;
 mod share_group_states;
 mod streams_group_describe;
 mod streams_group_heartbeat;
+mod streams_member;
 mod sync_group;
 mod topic_search;
 mod txn_offset_commit;
@@ -58,9 +59,10 @@ pub use streams_group_describe::{
     StreamsGroupDescribe, StreamsGroupDescribeReply, StreamsGroupDescription, StreamsMemberDescription,
 };
 pub use streams_group_heartbeat::{
-    Endpoint, StatusCode, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsMemberUpdate,
-    StreamsStatus, StreamsTopicsCreated, StreamsTopicsCreatedReply, TaskIds, TaskLists, TaskOffset,
+    StatusCode, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsMemberUpdate, StreamsStatus,
+    StreamsTopicsCreated, StreamsTopicsCreatedReply, TaskOffset,
 };
+pub use streams_member::{Endpoint, TaskIds, TaskLists};
 pub use sync_group::{SyncGroup, SyncGroupReply, SyncedAssignment};
 pub use topic_search::{TopicMatches, TopicSearch};
 pub use txn_offset_commit::{TxnOffsetCommit, TxnOffsetCommitReply};

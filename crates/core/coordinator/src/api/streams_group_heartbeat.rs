@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{EndpointInformation, InternalTopic, SubtopologyId, Topology};
+use super::{Endpoint, EndpointInformation, InternalTopic, SubtopologyId, TaskIds, TaskLists, Topology};
 use crate::{GroupError, GroupId, InstanceId, MemberId};
 
 /// A heartbeat of a member. Fields that are `None` have not changed since the last heartbeat.
@@ -46,35 +46,12 @@ pub struct StreamsGroupHeartbeat {
     pub client_host: String,
 }
 
-/// Tasks of one subtopology.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TaskIds {
-    pub subtopology: SubtopologyId,
-    pub partitions: Vec<i32>,
-}
-
-/// The tasks of a member, by role. The coordinator returns them in ascending order.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TaskLists {
-    pub active: Vec<TaskIds>,
-    pub standby: Vec<TaskIds>,
-    /// The coordinator never assigns these.
-    pub warmup: Vec<TaskIds>,
-}
-
 /// The sum of the offsets of a task's changelogs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskOffset {
     pub subtopology: SubtopologyId,
     pub partition: i32,
     pub offset: i64,
-}
-
-/// The address at which an instance of an application answers interactive queries.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
-    pub host: String,
-    pub port: u16,
 }
 
 /// The reply to [`StreamsGroupHeartbeat`].

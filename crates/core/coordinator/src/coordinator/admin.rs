@@ -1,8 +1,10 @@
 //! Administrative requests: describe, list and delete groups, and collect statistics.
 
+use common::Now;
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupError, Now,
+    Decision, GroupError,
     api::{
         CollectGroupStats, CollectGroupStatsReply, ConsumerGroupDescribe, ConsumerGroupDescribeReply,
         DeleteGroup, DeleteGroupReply, DescribeGroup, DescribeGroupReply, GroupStats, ListGroups,

@@ -1,8 +1,10 @@
 //! ConsumerGroupHeartbeat requests, and the conversion of groups between the two protocols.
 
+use common::Now;
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupError, GroupId, Now,
+    Decision, GroupError, GroupId,
     api::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, TopicFilter, TopicSearch},
     context::Context,
     group::{

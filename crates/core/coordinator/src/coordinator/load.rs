@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use common::Now;
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupId, Now, ProducerId, Record, Topics,
+    Decision, GroupId, ProducerId, Record, Topics,
     group::{ClassicGroup, ConsumerGroup, Group},
     timers::Timer,
 };

@@ -1,8 +1,10 @@
 //! Requests from members: join, sync, heartbeat and leave.
 
+use common::{Now, Token};
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupError, Now, Reply, Token,
+    Decision, GroupError, Reply,
     api::{Heartbeat, HeartbeatReply, JoinGroup, JoinRejection, LeaveGroup, LeaveGroupReply, SyncGroup},
     group::Group,
 };

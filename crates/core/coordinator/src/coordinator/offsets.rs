@@ -1,9 +1,11 @@
 //! Requests about offsets: the group checks the request, then the offsets are committed, fetched or
 //! deleted.
 
+use common::Now;
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupError, GroupId, Now,
+    Decision, GroupError, GroupId,
     api::{
         OffsetCommit, OffsetCommitReply, OffsetDelete, OffsetDeleteReply, OffsetFetch, OffsetFetchReply,
         TxnOffsetCommit, TxnOffsetCommitReply,

@@ -1,8 +1,10 @@
 //! Share group requests.
 
+use common::Now;
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupError, Now,
+    Decision, GroupError,
     api::{
         ChangeShareStates, ChangeShareStatesReply, ConvertToShareGroup, ConvertToShareGroupReply,
         DeleteConvertedOffsets, DeleteConvertedOffsetsReply, OffsetFetchTopic, ShareGroupDescribe,
@@ -139,12 +141,12 @@ impl Coordinator {
 mod tests {
     use std::sync::Arc;
 
-    use common::{Offset, TopicId, TopicName};
+    use common::{Offset, Token, TopicId, TopicName};
     use uuid::Uuid;
 
     use super::*;
     use crate::{
-        CoordinatorConfig, GroupId, GroupType, Reply, Request, Token, TopicInfo, Topics,
+        CoordinatorConfig, GroupId, GroupType, Reply, Request, TopicInfo, Topics,
         api::{
             CollectGroupStats, ListGroups, OffsetCommit, OffsetCommitPartition, OffsetCommitTopic,
             OffsetFetch,

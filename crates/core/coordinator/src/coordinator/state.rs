@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use common::pool::{Pool, Requester};
+use common::{
+    Now, Token,
+    pool::{Pool, Requester},
+};
 
 use crate::{
-    CoordinatorConfig, Decision, GroupId, Now, Record, Reply, Request, Token, Topics,
+    CoordinatorConfig, Decision, GroupId, Record, Reply, Request, Topics,
     context::Context,
     group::{ClassicGroup, Group},
     memory::GroupMemory,

@@ -1,8 +1,10 @@
 //! Streams group requests, and the conversion of empty groups from and to the classic protocol.
 
+use common::Now;
+
 use super::Coordinator;
 use crate::{
-    Decision, GroupError, GroupId, Now,
+    Decision, GroupError, GroupId,
     api::{
         StreamsGroupDescribe, StreamsGroupDescribeReply, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply,
         StreamsTopicsCreated, StreamsTopicsCreatedReply,

@@ -2,8 +2,10 @@
 
 use std::ops::Bound;
 
+use common::Now;
+
 use super::Coordinator;
-use crate::{Decision, GroupId, Now, group::Group, timers::Timer};
+use crate::{Decision, GroupId, group::Group, timers::Timer};
 
 /// Limits for one tick: the search for expired offsets continues in the next tick once it has
 /// written this many records or examined this many offsets.

@@ -1,10 +1,13 @@
 //! A group of any protocol.
 
-use common::pool::{Charge, Owner};
+use common::{
+    Now,
+    pool::{Charge, Owner},
+};
 
 use super::{ClassicGroup, ConsumerGroup, ShareGroup, StreamsGroup};
 use crate::{
-    GroupError, InstanceId, MemberId, Now, Topics,
+    GroupError, InstanceId, MemberId, Topics,
     api::{GroupDescription, ListedGroup, OffsetCommitTopic},
     offsets::RetentionStart,
     share_records::SharedTopic,

@@ -27,6 +27,11 @@ impl GroupMemory {
         self.requester.digest_owner()
     }
 
+    /// Whether the requester has no login.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        matches!(self.requester.owner, Owner::Network(_))
+    }
+
     /// Charges `bytes` to the requester, even if it has no room.
     pub(crate) fn charge(&self, bytes: usize) -> Charge {
         self.pool.charge(&self.owner(), bytes)

@@ -155,11 +155,11 @@ impl Offsets {
 mod tests {
     use std::sync::Arc;
 
-    use common::Offset;
+    use common::{Now, Offset};
     use uuid::Uuid;
 
     use super::*;
-    use crate::{Coordinator, CoordinatorConfig, Now, TopicInfo};
+    use crate::{Coordinator, CoordinatorConfig, TopicInfo};
 
     #[test]
     fn a_superseded_offset_is_retained_once_after_a_crash() {

@@ -2,8 +2,10 @@
 //! the producer with InitProducerId, or write a marker to a partition whose coordinator does not
 //! know the transaction.
 
+use common::Now;
+
 use super::{TransactionDecision, TransactionError, Transactions, Verdict, transactional::State};
-use crate::{Now, TransactionalId};
+use crate::TransactionalId;
 
 /// Aborts the open transaction of an id, as if it had timed out. The producer can continue with its
 /// next transaction if it supports KIP-890.

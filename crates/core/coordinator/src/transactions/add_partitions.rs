@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use common::{CollectTree, TopicId, TopicName};
+use common::{CollectTree, Now, TopicId, TopicName};
 
 use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions,
     transactional::{Partitions, State},
 };
-use crate::{Now, TransactionalId, memory::of_transactional_id};
+use crate::{TransactionalId, memory::of_transactional_id};
 
 /// The size of a record and its batch excluding topics, in bytes. A record that contains a commit
 /// or abort decision has a few more fields than the record of an open transaction.

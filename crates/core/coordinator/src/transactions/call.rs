@@ -1,11 +1,12 @@
 //! The enums [`Request`] and [`Reply`], and the trait [`Call`] that maps each request to its reply.
 
+use common::calls;
+
 use super::{
     AbortTransaction, AbortTransactionReply, AddPartitionsToTxn, AddPartitionsToTxnReply, AddProducerIds,
     CompleteMarkers, DescribeTransaction, DescribeTransactionReply, EndTxn, EndTxnReply, InitProducerId,
     InitProducerIdReply, ListTransactions, ListTransactionsReply, VerifyPartitions, VerifyPartitionsReply,
 };
-use crate::calls::calls;
 
 calls! {
     InitProducerId => InitProducerIdReply,

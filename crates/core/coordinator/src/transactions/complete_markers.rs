@@ -1,12 +1,12 @@
 //! The markers that end a transaction in its partitions.
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, Now};
 
 use super::{
     Action, ProducerIdentity, TransactionDecision, TransactionPartition, Transactions, Verdict,
     transactional::State,
 };
-use crate::{Now, TransactionalId};
+use crate::TransactionalId;
 
 /// A marker for one partition. Writing it a second time also succeeds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

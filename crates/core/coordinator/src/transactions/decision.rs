@@ -1,7 +1,8 @@
 //! The result of a request or a tick.
 
+use common::Token;
+
 use super::{Marker, Reply, TransactionRecord};
-use crate::Token;
 
 /// Records to append, and the replies and actions that follow once all records that were appended
 /// so far are committed.

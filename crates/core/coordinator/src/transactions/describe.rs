@@ -1,7 +1,9 @@
 //! DescribeTransactions (65) and ListTransactions (66).
 
+use common::Now;
+
 use super::{ProducerIdentity, TransactionError, TransactionStatus, TransactionTopic, Transactions};
-use crate::{Now, ProducerId, TransactionalId};
+use crate::{ProducerId, TransactionalId};
 
 /// Describes a transactional id. A Kafka request for several ids becomes several requests.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,10 +1,12 @@
 //! EndTxn (26): commits or aborts a transaction.
 
+use common::Now;
+
 use super::{
     Action, ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,
     transactional::{Partitions, State, Transactional},
 };
-use crate::{Now, TransactionalId};
+use crate::TransactionalId;
 
 /// Commits or aborts a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,13 +1,13 @@
 //! InitProducerId (22): assigns an identity to a producer and fences earlier producers with the
 //! same transactional id.
 
-use common::pool::Requester;
+use common::{Now, pool::Requester};
 
 use super::{
     ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,
     transactional::{State, TRANSACTIONAL_ID_BYTES_MAX, Transactional},
 };
-use crate::{Now, ProducerId, TransactionalId, memory::of_transactional_id};
+use crate::{ProducerId, TransactionalId, memory::of_transactional_id};
 
 /// Initializes a producer with a transactional id. The caller handles requests without one.
 #[derive(Debug, Clone, PartialEq, Eq)]

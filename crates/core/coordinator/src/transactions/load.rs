@@ -1,12 +1,11 @@
 //! Loading a coordinator from the records of its partition.
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, Now};
 
 use super::{
     Action, TransactionDecision, TransactionRecord, Transactions,
     transactional::{State, Transactional},
 };
-use crate::Now;
 
 impl Transactions {
     /// Applies a log record while loading. Call this for all records in log order. Do not replay

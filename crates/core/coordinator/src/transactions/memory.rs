@@ -11,7 +11,10 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use common::pool::{Charges, Class, Owner, Pool, PoolUsage, fair_room, usable_bytes};
+use common::{
+    Now,
+    pool::{Charges, Class, Owner, Pool, PoolUsage, fair_room, usable_bytes},
+};
 
 use super::{
     TransactionDecision, TransactionError, TransactionRecord, Transactions,
@@ -19,7 +22,7 @@ use super::{
     usage::{Charge, Usage},
 };
 use crate::{
-    Now, TransactionalId,
+    TransactionalId,
     memory::of_transactional_id,
     shared_total::{Share, SharedTotal},
 };

@@ -1,10 +1,12 @@
 //! Timer-driven work: timeouts and expiry.
 
+use common::Now;
+
 use super::{
     TransactionDecision, TransactionRecord, Transactions, Verdict,
     transactional::{ParkedRequest, State},
 };
-use crate::{Now, TransactionalId};
+use crate::TransactionalId;
 
 /// The maximum number of ids per tick. If more are due, the next tick follows immediately.
 const IDS_PER_TICK: usize = 1_000;

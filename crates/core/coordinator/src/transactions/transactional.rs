@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::{
-    LeaderEpoch, TopicId,
+    LeaderEpoch, Now, Token, TopicId,
     pool::{Class, Owner},
 };
 
@@ -11,7 +11,7 @@ use super::{
     Marker, PostponedMarkers, ProducerIdentity, Request, TransactionError, TransactionPartition,
     TransactionStatus, TransactionTopic, TransactionValue, Verdict, usage::Charge,
 };
-use crate::{Now, Token, TransactionalId};
+use crate::TransactionalId;
 
 /// The maximum length of a transactional id, in bytes.
 pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, Now, Token};
 
 use super::{
     AddPartitionsToTxn, EndTxn, InitProducerId, Reply, Request, TransactionConfig, TransactionDecision,
@@ -10,7 +10,7 @@ use super::{
     memory::PartitionMemory,
     transactional::{ParkedRequest, Transactional},
 };
-use crate::{Now, ProducerId, Token, TransactionalId, timers::Timers};
+use crate::{ProducerId, TransactionalId, timers::Timers};
 
 /// How long a request can stay parked, in ms. A parked request blocks its connection.
 const PARKED_MS: i64 = 1_000;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use common::{
-    LeaderEpoch, TopicName,
+    LeaderEpoch, Now, Token, TopicName,
     pool::{Class, Requester},
 };
 use coordinator::{
-    Now, ProducerId, Token, TransactionalId,
+    ProducerId, TransactionalId,
     transactions::{
         Action, AddPartitionsToTxn, Call, CompleteMarkers, EndTxn, InitProducerId, Marker, ProducerIdentity,
         TransactionConfig, TransactionError, TransactionMemory, TransactionPartition, TransactionRecord,

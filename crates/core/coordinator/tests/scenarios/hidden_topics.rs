@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use common::Token;
 use coordinator::{
-    CoordinatorConfig, GroupError, Reply, Token,
+    CoordinatorConfig, GroupError, Reply,
     api::{ConsumerGroupDescribe, ConsumerGroupHeartbeat, TopicFilter},
 };
 

@@ -12,6 +12,7 @@ mod eviction;
 mod heartbeat_interval;
 mod hidden_topics;
 mod hostile;
+mod member_owners;
 mod memory;
 mod random;
 mod random_consumer;

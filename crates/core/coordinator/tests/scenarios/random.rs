@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use common::{Offset, TopicName};
+use common::{Offset, Token, TopicName};
 use coordinator::{
-    CoordinatorConfig, GroupError, GroupId, GroupState, InstanceId, MemberId, Reply, Request, Token,
+    CoordinatorConfig, GroupError, GroupId, GroupState, InstanceId, MemberId, Reply, Request,
     api::{
         DescribeGroup, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, OffsetCommit, OffsetCommitPartition,
         OffsetCommitTopic, OffsetFetch, Protocol, SyncGroup,

@@ -147,7 +147,7 @@ impl Client {
 struct World {
     harness: Harness,
     clients: Vec<Client>,
-    tokens: BTreeMap<coordinator::Token, (usize, bool)>,
+    tokens: BTreeMap<common::Token, (usize, bool)>,
     fresh: u128,
     /// The number of partitions of topic `t`, whose id is 1.
     partitions: i32,
@@ -246,7 +246,7 @@ impl World {
         self.receive(replies);
     }
 
-    fn receive(&mut self, replies: Vec<(coordinator::Token, Reply)>) {
+    fn receive(&mut self, replies: Vec<(common::Token, Reply)>) {
         for (token, reply) in replies {
             if let Some((client, true)) = self.tokens.remove(&token) {
                 self.clients[client].waits = false;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use common::{
-    TopicId, TopicName,
+    Now, Token, TopicId, TopicName,
     pool::{Pool, Requester},
 };
 use coordinator::{
-    Call, Coordinator, CoordinatorConfig, Decision, GroupError, GroupId, GroupState, Now, Record, Reply,
-    Request, Token, TopicInfo, Topics, Transaction,
+    Call, Coordinator, CoordinatorConfig, Decision, GroupError, GroupId, GroupState, Record, Reply, Request,
+    TopicInfo, Topics, Transaction,
     api::{
         ConsumerGroupDescribe, ConsumerGroupHeartbeat, DescribeGroup, GroupDescription, ListGroups,
         OffsetFetch, StreamsGroupDescribe, TopicPartitions,
@@ -63,12 +63,18 @@ impl Harness {
         harness
     }
 
+    /// Sets the owner of the next requests, such as `User:ann`.
+    pub(crate) fn act_as(&mut self, owner: &str) -> &mut Self {
+        self.requester.owner = owner.parse().unwrap();
+        self
+    }
+
     pub(crate) fn now(&self) -> Now {
         Now { monotonic_ms: self.now_ms, unix_ms: START_UNIX_MS + self.now_ms, is_confirmed: true }
     }
 
     fn activate(&mut self) -> Vec<(Token, Reply)> {
-        self.delay_topic_changes();
+        self.postpone_topic_changes();
         let decision = self.coordinator.activate(Arc::clone(&self.topics), self.now());
         self.append(decision)
     }
@@ -82,7 +88,7 @@ impl Harness {
     }
 
     /// Notes that groups, if there are any, will process the topics after a delay.
-    fn delay_topic_changes(&mut self) {
+    fn postpone_topic_changes(&mut self) {
         if !self.log.is_empty() {
             self.topics_processed_ms = self.now_ms + TOPIC_CHANGES_DELAY_MS;
         }
@@ -113,7 +119,7 @@ impl Harness {
 
     pub(crate) fn set_topics(&mut self, topics: Topics) -> Vec<(Token, Reply)> {
         self.topics = Arc::new(topics);
-        self.delay_topic_changes();
+        self.postpone_topic_changes();
         let decision = self.coordinator.set_topics(Arc::clone(&self.topics), self.now());
         self.append(decision)
     }

@@ -118,8 +118,8 @@ fn make_room(state: &State, sender: &Sender, added: &Topic) -> Result<Vec<Event>
 }
 
 /// Restores a deleted topic, optionally under a different name, and increases its leader epochs.
-/// In a cluster with ACLs, the new name inherits the DENY ACLs of the former one.
-pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Decision {
+/// The new name inherits the DENY ACLs of the former one.
+pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName, always_inherits: bool) -> Decision {
     let Some(deleted) = state.deleted_topics().get(topic_id) else {
         return Err(Rejection::UnknownTopic { topic_name: name.clone() });
     };
@@ -139,7 +139,7 @@ pub(super) fn restore(state: &State, topic_id: TopicId, name: &TopicName) -> Dec
     let acls = state.access().acls();
     let added = acls.missing_denials(&deleted.topic.topic_name, name.as_str(), Operation::All);
     let mut events = Vec::new();
-    if !acls.is_empty() && !added.is_empty() {
+    if (always_inherits || !acls.is_empty()) && !added.is_empty() {
         check_limit("ACLs of the cluster", acls.len() + added.len(), ACLS_MAX)?;
         events.push(Event::AclsChanged { added, removed: Vec::new() });
     }

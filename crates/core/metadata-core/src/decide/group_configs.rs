@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::limits::GROUPS_WITH_CONFIGS_MAX;
-use settings::group_config::{self, DEAD_LETTER_OWNER};
+use settings::group_config;
 
 use super::{Decision, check_limit, done};
 use crate::{Event, Rejection, State};
@@ -17,7 +17,7 @@ pub(super) fn alter(state: &State, group_id: &str, changes: &BTreeMap<String, Op
     let mut configs = before.clone();
     for (name, value) in changes {
         // Check removed settings as well: only known settings can be removed.
-        if name != DEAD_LETTER_OWNER {
+        if !group_config::is_owner_entry(name) {
             group_config::setting(name)?;
         }
         match value {

@@ -66,7 +66,9 @@ impl State {
                 topics::check_id(self, topic_name, *topic_id)?;
                 deletions::delete(self, sender, topic_name, *time_ms)
             }
-            Command::RestoreTopic { topic_id, topic_name } => deletions::restore(self, *topic_id, topic_name),
+            Command::RestoreTopic { topic_id, topic_name, always_inherits } => {
+                deletions::restore(self, *topic_id, topic_name, *always_inherits)
+            }
             Command::PurgeTopics { topic_ids } => deletions::purge(self, topic_ids),
             Command::RegisterBroker { .. } => brokers::register(self, index, command),
             Command::ExpectBroker { .. } => brokers::expect(self, index, command),

@@ -14,6 +14,7 @@
 //! | `history` | recent changes, for clients that watch keys |
 //! | `deadlines` | the end of sessions and keys, on the controller |
 //! | `limits` | the limits that protect the quorum |
+//! | `memory` | the limit that follows the controller's memory |
 
 mod apply;
 mod command;
@@ -21,6 +22,7 @@ mod deadlines;
 mod history;
 mod key;
 pub mod limits;
+mod memory;
 mod outcome;
 mod requests;
 mod snapshot;

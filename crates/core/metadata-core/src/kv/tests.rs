@@ -569,3 +569,27 @@ fn a_limit_is_named_as_a_minimum_or_a_maximum() {
     assert_eq!(text(0), "ttl: 0 is below the minimum of 100");
     assert_eq!(text(101), "ttl: 101 exceeds the limit of 100");
 }
+
+#[test]
+fn small_keys_of_one_user_leave_memory_for_others() {
+    let write = |name: &str| batch(Vec::new(), vec![put(name, "1")]);
+    let fits = |applier: &Applier, name: &str, kv, bytes_max| {
+        let sender = Some(sender(name, Allowance::Share));
+        let proposal =
+            KvProposal { time_ms: 0, author: String::new(), principal: None, sender, request_id: None, kv };
+        applier.store.refusal_for_memory(&proposal, bytes_max).is_none()
+    };
+    let mut applier = Applier::default();
+    for number in 0..400 {
+        let command = write(&format!("k{number}"));
+        if fits(&applier, "alice", command.clone(), 100_000) {
+            applier.apply(command).unwrap();
+        }
+    }
+    assert!((260..280).contains(&applier.store.len()), "{}", applier.store.len());
+    assert!(fits(&applier, "bob", write("other"), 100_000));
+    // Under a lower limit, only growth is refused.
+    assert!(!fits(&applier, "bob", write("other"), 1));
+    assert!(fits(&applier, "alice", write("k0"), 1));
+    assert!(fits(&applier, "alice", batch(Vec::new(), vec![KvOperation::Delete { key: key("k0") }]), 1));
+}

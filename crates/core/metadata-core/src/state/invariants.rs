@@ -152,7 +152,7 @@ impl State {
         ensure!(!eligible.iter().any(|id| isr.contains(id)), "eligible {eligible:?} and ISR {isr:?} overlap");
         let min_isr = partition.min_isr(rules.min_insync);
         ensure!(
-            eligible.is_empty() || isr.len() < min_isr,
+            eligible.is_empty() || partition.is_under_min_isr(rules.min_insync),
             "replicas {eligible:?} are eligible, but the ISR {isr:?} has at least {min_isr} members"
         );
         let is_online = |id: &&BrokerId| self.brokers.is_online(**id);

@@ -70,7 +70,7 @@ impl Delta {
         if partition.leader != partition.replicas.first().copied() {
             self.non_preferred += one;
         }
-        if partition.isr.len() < partition.settled_replicas() {
+        if partition.is_under_replicated() {
             self.under_replicated += one;
         }
         if partition.reassignment.is_some() {

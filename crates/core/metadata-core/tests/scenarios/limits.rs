@@ -404,8 +404,11 @@ fn deleted_topics_take_memory_until_they_are_purged() {
     assert_eq!(topic_ids.len(), 35);
     cluster.restart();
     cluster.create("alice", 100).unwrap();
-    let restore =
-        Command::RestoreTopic { topic_id: topic_ids[0], topic_name: TopicName::new("again").unwrap() };
+    let restore = Command::RestoreTopic {
+        topic_id: topic_ids[0],
+        topic_name: TopicName::new("again").unwrap(),
+        always_inherits: true,
+    };
     assert!(BrokerPool::Memory.has_caused(&cluster.send("eve", restore).unwrap_err()));
     cluster.send("admin", Command::PurgeTopics { topic_ids }).unwrap();
     cluster.create("eve", 100).unwrap();
@@ -417,7 +420,11 @@ fn an_administrator_can_undo_a_deletion_on_a_full_broker() {
     cluster.set_capacity(1, 1 << 20, usize::MAX);
     let topic_id = cluster.create_and_delete("admin", 80).unwrap();
     cluster.create("eve", 50).unwrap();
-    let restore = Command::RestoreTopic { topic_id, topic_name: TopicName::new("again").unwrap() };
+    let restore = Command::RestoreTopic {
+        topic_id,
+        topic_name: TopicName::new("again").unwrap(),
+        always_inherits: true,
+    };
     cluster.send("admin", restore).unwrap();
     assert_eq!(value_and_limit(Err(cluster.create("admin", 1).unwrap_err())).1, 1 << 20);
 }

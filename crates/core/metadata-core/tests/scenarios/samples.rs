@@ -423,7 +423,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
             "restorable",
             Command::DeleteTopic { topic_name: name(), topic_id: None, time_ms: Some(1_760_000_000_000) },
         ),
-        ("", Command::RestoreTopic { topic_id: topic_id(), topic_name: name() }),
+        ("", Command::RestoreTopic { topic_id: topic_id(), topic_name: name(), always_inherits: false }),
         ("", Command::PurgeTopics { topic_ids: vec![topic_id()] }),
         ("", registered()),
         ("minimal", registered_minimal()),

@@ -105,9 +105,11 @@ impl Step {
                 topic_id: None,
                 time_ms: (self.number > 32).then_some(self.seed % 1_000),
             },
-            47 => {
-                Command::RestoreTopic { topic_id: self.deleted_topic(state), topic_name: self.topic_name() }
-            }
+            47 => Command::RestoreTopic {
+                topic_id: self.deleted_topic(state),
+                topic_name: self.topic_name(),
+                always_inherits: true,
+            },
             49 => Command::RaiseLeaderEpochs {
                 topic_name: self.topic_name(),
                 leader_epoch: LeaderEpoch(i32::from(self.number) - 9),

@@ -168,6 +168,7 @@ impl Transcript {
             "restore" => Command::RestoreTopic {
                 topic_id: TopicId(Uuid::from_u128(words.at(1).parse().unwrap())),
                 topic_name: name(words.at(2)),
+                always_inherits: false,
             },
             "purge" => {
                 let id = |word: &&str| TopicId(Uuid::from_u128(word.parse().unwrap()));

@@ -20,7 +20,7 @@ use super::{
     value::{Value, quoted},
 };
 use crate::{
-    InvalidPayload, InvalidSchema, NESTING_MAX, ReferencedSchema, Steps, TextForm, compatibility::Comparison,
+    InvalidPayload, InvalidSchema, NESTING_MAX, ReferencedSchema, Steps, TextForm, arguments::Comparison,
     steps::OutOfSteps,
 };
 

@@ -1,41 +1,64 @@
-//! Takes the steps for a validation before `boon` runs, because it has no limit of its own.
+//! Takes the steps for a validation before it runs.
 //!
-//! The walk visits each pair of a subschema and a value that `boon` can visit, as often as `boon`
+//! The walk visits each pair of a subschema and a value that `evaluation` can visit, as often as it
 //! can. It takes steps as it goes, so it also ends early if the number of visits is exponential.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{DefaultHasher, Hasher};
 
 use serde_json::{Map, Value};
 
 use super::{
-    graph::{Graph, Node, NodeId, Types, float},
+    equality::hash,
+    graph::{Graph, Node, NodeId, Types},
     pattern::Pattern,
-    validator::Refusal,
+    search::Searcher,
 };
-use crate::{InvalidPayload, Steps};
+use crate::{InvalidPayload, Steps, steps::OutOfSteps};
 
-/// The most subschemas that are applied inside each other. This bounds the stack of `boon`.
+/// The most subschemas that are applied inside each other. This bounds the stack.
 const DEPTH_MAX: u64 = 200;
 
-/// The steps of one call in `boon`. A node with constraints takes three: `$ref`, `if` and itself.
+/// The steps of a visit that checks only the type. A node with constraints takes three times that.
 const CALL_STEPS: u64 = 3;
+
+/// The reason why a payload does not pass.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    Invalid(InvalidPayload),
+    /// The payload needs a pattern that cannot run.
+    Unchecked(InvalidPayload),
+}
+
+impl From<OutOfSteps> for Refusal {
+    fn from(_: OutOfSteps) -> Self {
+        Self::Invalid(InvalidPayload::whole(
+            "the validation needs too much work; send smaller records, or simplify the schema",
+        ))
+    }
+}
 
 /// The state of the validator when it applies a subschema.
 #[derive(Debug, Clone, Copy, Default)]
 struct Nesting {
     depth: u64,
-    /// The number of outer subschemas for the same value. `boon` searches them for a cycle.
-    same_value: u64,
-    /// Whether one of those has `unevaluated*`. Then each visit lists all members or items.
+    /// Whether an outer subschema of the same value has `unevaluated*`. Then each visit lists all
+    /// members or items.
     tracks_evaluation: bool,
 }
 
-pub(super) fn charge(graph: &Graph, id: NodeId, value: &Value, steps: &mut Steps) -> Result<(), Refusal> {
-    Walk { graph, steps }.visit(id, value, Nesting::default())
+pub(super) fn charge(
+    graph: &Graph,
+    id: NodeId,
+    value: &Value,
+    searcher: &mut Searcher,
+    steps: &mut Steps,
+) -> Result<(), Refusal> {
+    Walk { graph, searcher, steps }.visit(id, value, Nesting::default())
 }
 
 struct Walk<'a> {
     graph: &'a Graph,
+    searcher: &'a mut Searcher,
     steps: &'a mut Steps,
 }
 
@@ -52,9 +75,9 @@ impl Walk<'_> {
             })?;
         }
         if node.is_simple() {
-            return Ok(self.steps.take(CALL_STEPS + outer.same_value / 8)?);
+            return Ok(self.steps.take(CALL_STEPS)?);
         }
-        self.steps.take(3 * CALL_STEPS + outer.same_value / 4)?;
+        self.steps.take(3 * CALL_STEPS)?;
         if outer.depth == DEPTH_MAX {
             let reason = format!("the payload needs more than {DEPTH_MAX} subschemas inside each other");
             return Err(Refusal::Invalid(InvalidPayload::whole(reason)));
@@ -64,12 +87,12 @@ impl Walk<'_> {
         }
         self.steps.take(node.values_steps + node.limits.len() as u64 / 2)?;
         let inner = Nesting { depth: outer.depth + 1, ..Nesting::default() };
-        let same = Nesting { same_value: outer.same_value + 1, tracks_evaluation, ..inner };
+        let same = Nesting { tracks_evaluation, ..inner };
         match value {
             Value::Object(members) => {
                 self.steps.take(node.names_steps)?;
-                // `boon` stops here, except in the outermost subschema, whose errors it describes.
-                if outer.depth > 0 && node.required.iter().any(|name| !members.contains_key(name)) {
+                // The evaluation stops here.
+                if node.required.iter().any(|name| !members.contains_key(name)) {
                     return Ok(());
                 }
                 self.visit_object(node, members, inner)?;
@@ -120,10 +143,10 @@ impl Walk<'_> {
                 self.visit(id, member, inner)?;
             }
             for (pattern, id) in &node.pattern_properties {
-                // The search runs here, and again in `boon`.
+                // The search runs here, and again in the evaluation.
                 self.search(pattern, name)?;
                 self.search(pattern, name)?;
-                if pattern.regex().is_some_and(|it| it.is_match(name)) {
+                if pattern.is_match(name, self.searcher, self.steps)? {
                     is_evaluated = true;
                     self.visit(*id, member, inner)?;
                 }
@@ -145,8 +168,6 @@ impl Walk<'_> {
         }
         let others = node.subschema("items").or_else(|| node.subschema("unevaluatedItems"));
         for (&id, item) in node.prefix_items.iter().chain(others.iter().cycle()).zip(items) {
-            // `boon` keeps one error for each item that fails.
-            self.steps.take(if self.graph.resolved(id).types().contains(Types::of(item)) { 0 } else { 8 })?;
             self.visit(id, item, inner)?;
         }
         match node.subschema("contains") {
@@ -155,13 +176,13 @@ impl Walk<'_> {
         }
     }
 
-    /// `boon` compares all pairs of up to 20 items, and otherwise all pairs with the same hash.
+    /// The evaluation compares all pairs with the same hash.
     fn find_duplicates(&mut self, items: &[Value]) -> Result<(), Refusal> {
         let mut hashes = Vec::with_capacity(items.len());
         for item in items {
             let mut hasher = DefaultHasher::new();
             let size = hash(item, &mut hasher);
-            self.steps.take(2 * size + if items.len() <= 20 { size * items.len() as u64 / 8 } else { 1 })?;
+            self.steps.take(2 * size + 1)?;
             hashes.push((hasher.finish(), size));
         }
         hashes.sort_unstable();
@@ -170,31 +191,4 @@ impl Walk<'_> {
         }
         Ok(())
     }
-}
-
-/// Hashes a value with the collisions of `boon`, which ignores the brackets of arrays and rounds
-/// integers. Returns the size of the value in steps.
-fn hash(value: &Value, hasher: &mut DefaultHasher) -> u64 {
-    let mut size = 1;
-    match value {
-        Value::Null => hasher.write_u64(3_221_225_473),
-        Value::Bool(value) => hasher.write_u64(u64::from(*value)),
-        Value::Number(number) => hasher.write_u64(float(number).to_bits()),
-        Value::String(text) => {
-            text.hash(hasher);
-            size += text.len() as u64 / 64;
-        }
-        Value::Array(items) => size += items.iter().map(|item| hash(item, hasher)).sum::<u64>(),
-        Value::Object(members) => {
-            let mut combined = 0;
-            for (name, member) in members {
-                let mut hasher = DefaultHasher::new();
-                name.hash(&mut hasher);
-                size += 1 + name.len() as u64 / 64 + hash(member, &mut hasher);
-                combined ^= hasher.finish();
-            }
-            hasher.write_u64(combined);
-        }
-    }
-    size
 }

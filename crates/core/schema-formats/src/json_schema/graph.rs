@@ -15,6 +15,9 @@ pub(super) type NodeId = usize;
 pub(super) const ANY: NodeId = 0;
 pub(super) const ROOT: NodeId = 1;
 
+/// The memory of a node in a growing vector, with its path and the first block of some maps.
+pub(super) const NODE_BYTES: usize = 2 * size_of::<Node>() + 1500;
+
 /// A set of JSON types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Types(u8);

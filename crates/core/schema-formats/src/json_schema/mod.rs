@@ -1,15 +1,18 @@
 //! JSON Schema, drafts 4 to 2020-12.
 //!
 //! `reader` resolves all references and drafts into one `Graph`. `compare` walks two graphs.
-//! `validator` passes the graph to the library `boon`, after `cost` has bounded its work.
+//! `validator` runs an `evaluation` of a payload, after `cost` has bounded its work.
 //! `unions` makes large unions cheap for both.
 
 mod compare;
 mod cost;
+mod equality;
+mod evaluation;
 mod graph;
 mod pattern;
 mod reader;
 mod resources;
+mod search;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -21,14 +24,11 @@ use std::borrow::Cow;
 use common::schemas::SchemaFinding;
 use serde_json::Value;
 
-pub use self::text::{JSON_TREE_BYTES_MAX, json_tree_bytes};
-use self::{
-    graph::Graph,
-    resources::Resources,
-    validator::{Refusal, Validator},
-};
+pub use self::text::json_tree_bytes;
+pub(crate) use self::text::parsed_bytes;
+use self::{cost::Refusal, graph::Graph, resources::Resources};
 use crate::{
-    InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm, compatibility::Comparison,
+    InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm, arguments::Comparison,
     steps::OutOfSteps,
 };
 
@@ -38,7 +38,6 @@ pub(crate) struct JsonSchema {
     text: String,
     title: Option<String>,
     graph: Graph,
-    validator: Validator,
 }
 
 /// Returns the documents in `$ref` that the text does not contain.
@@ -67,7 +66,6 @@ impl JsonSchema {
         Ok(Self {
             text: text::compact(text),
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
-            validator: Validator::compile(&graph)?,
             graph,
         })
     }
@@ -93,7 +91,7 @@ impl JsonSchema {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.text.len() + self.graph.memory_bytes + self.validator.memory_bytes()
+        self.text.len() + self.graph.memory_bytes
     }
 
     pub(crate) fn record_name(&self) -> Option<String> {
@@ -131,7 +129,7 @@ impl JsonSchema {
         steps.take(text::parsing_steps(json) / 2)?;
         let value = text::check_memory(json).and_then(|()| text::parse(json));
         let value = value.map_err(|reason| Refusal::Invalid(InvalidPayload::whole(reason)))?;
-        self.validator.validate(&self.graph, &value, steps)
+        validator::validate(&self.graph, &value, steps)
     }
 }
 

@@ -1,17 +1,20 @@
 //! Regular expressions, with bounds on the cost of compiling and of running them.
 
-use regex::{Regex, RegexBuilder};
 use regex_syntax::{
     ast::ErrorKind,
     hir::{Class, Hir, HirKind, Look},
 };
 
-use super::text::quote;
+use super::{
+    search::{Automaton, Searcher},
+    text::quote,
+};
+use crate::steps::{OutOfSteps, Steps};
 
 /// The most units of all patterns of a schema. A unit is about one state of the automaton.
 pub(super) const PATTERN_UNITS_MAX: u64 = 200_000;
 
-/// Keeps each pattern below the size at which `boon` fails.
+/// The most units of one pattern.
 const UNITS_MAX: u64 = 50_000;
 const BYTES_PER_UNIT: usize = 128;
 const SOURCE_BYTES_MAX: usize = 8192;
@@ -21,7 +24,7 @@ const SPACES: &str = r"\t-\r \xA0\x{1680}\x{2000}-\x{200A}\x{2028}\x{2029}\x{202
 #[derive(Debug)]
 pub(super) struct Pattern {
     pub(super) source: String,
-    regex: Result<Regex, Fault>,
+    regex: Result<Box<Automaton>, Fault>,
     /// The most states that are active at one position of a text.
     width: u64,
 }
@@ -52,8 +55,14 @@ impl Pattern {
         }
     }
 
-    pub(super) fn regex(&self) -> Option<&Regex> {
-        self.regex.as_ref().ok()
+    /// A pattern that cannot run matches nothing. Take [`steps`](Self::steps) first.
+    pub(super) fn is_match(
+        &self,
+        text: &str,
+        searcher: &mut Searcher,
+        steps: &mut Steps,
+    ) -> Result<bool, OutOfSteps> {
+        self.regex.as_ref().map_or(Ok(false), |automaton| searcher.is_match(automaton, text, steps))
     }
 
     /// Returns the reason why the pattern cannot run.
@@ -68,7 +77,7 @@ impl Pattern {
     }
 }
 
-fn build(source: &str, units: &mut u64) -> Result<(Regex, u64), Fault> {
+fn build(source: &str, units: &mut u64) -> Result<(Box<Automaton>, u64), Fault> {
     let too_large = || Fault::Unsupported("it is too large".to_owned());
     let mut take = |count: u64| {
         *units += count;
@@ -87,7 +96,7 @@ fn build(source: &str, units: &mut u64) -> Result<(Regex, u64), Fault> {
     }
     take(size.units)?;
     let bytes = (usize::try_from(size.units).unwrap_or_default() + 32) * BYTES_PER_UNIT;
-    let regex = RegexBuilder::new(&translated).size_limit(bytes).build().map_err(|_| too_large())?;
+    let regex = Box::new(Automaton::compile(&hir, bytes).ok_or_else(too_large)?);
     let is_anchored = hir.properties().look_set_prefix().contains(Look::Start);
     Ok((regex, if is_anchored { size.width } else { size.positions }))
 }
@@ -104,8 +113,7 @@ fn fault(error: regex_syntax::Error) -> Fault {
     }
 }
 
-/// Converts the syntax of ECMA 262 to that of `regex`. The conversion in `boon` takes quadratic
-/// time. Groups do not capture, because each capture takes memory in each state.
+/// Converts the syntax of ECMA 262 to that of `regex`. Groups do not capture.
 fn translate(source: &str) -> Result<String, Fault> {
     let unsupported = |what: &str| Fault::Unsupported(format!("it uses {what}"));
     let mut output = String::new();

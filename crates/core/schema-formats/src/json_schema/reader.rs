@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde_json::{Map, Value};
 
 use super::{
-    graph::{Graph, LIMITS, Node, NodeId, ROOT, Types, float, value_key},
+    graph::{Graph, LIMITS, NODE_BYTES, Node, NodeId, ROOT, Types, float, value_key},
     pattern::{PATTERN_UNITS_MAX, Pattern},
     resources::{Draft, Place, Resources, address, is_metaschema, split},
     text::{escape, excerpt, parsing_steps, quote},
@@ -70,7 +70,7 @@ pub(super) fn read(resources: &Resources<'_>) -> Result<Graph, InvalidSchema> {
     let aliases = (0..graph.nodes.len()).map(|id| find_alias(&graph, id)).collect::<Result<Vec<_>, _>>()?;
     graph.nodes.iter_mut().zip(aliases).for_each(|(node, alias)| node.alias = alias);
     let patterns = usize::try_from(reader.pattern_units).unwrap_or_default() * 96;
-    graph.memory_bytes = graph.nodes.len() * 2 * size_of::<Node>() + reader.copied_bytes + patterns;
+    graph.memory_bytes = graph.nodes.len() * NODE_BYTES + reader.copied_bytes + patterns;
     Ok(graph)
 }
 

@@ -4,13 +4,10 @@ use std::{collections::BTreeMap, iter::Peekable};
 
 use serde_json::Value;
 
-use crate::{NESTING_MAX, ordered_json::Json};
+use crate::{NESTING_MAX, memory_limit::json_tree_bytes_max, ordered_json::Json};
 
 /// The most characters of a name or a value in a message.
 const EXCERPT_CHARS: usize = 120;
-
-/// The most memory for the values of one payload, in bytes.
-pub const JSON_TREE_BYTES_MAX: usize = 128 << 20;
 
 /// The memory of a parsed object and of a parsed array with few members, and of any further value.
 const OBJECT_BYTES: usize = 640;
@@ -20,7 +17,7 @@ const VALUE_BYTES: usize = 64;
 /// Returns the memory to reserve for a payload of a JSON Schema, in bytes.
 pub fn json_tree_bytes(json: &[u8]) -> usize {
     let tree: usize = json.iter().copied().map(token_bytes).sum();
-    (json.len() + tree).min(JSON_TREE_BYTES_MAX)
+    (json.len() + tree).min(json_tree_bytes_max())
 }
 
 fn token_bytes(first: u8) -> usize {
@@ -32,16 +29,22 @@ fn token_bytes(first: u8) -> usize {
     }
 }
 
+/// Returns the memory of the values in a JSON text, in bytes.
+pub(crate) fn parsed_bytes(text: &str) -> usize {
+    text.len() + tokens(text).filter_map(|it| it.bytes().next()).map(token_bytes).sum::<usize>()
+}
+
 /// Refuses a payload whose values would need too much memory. A few kilobytes can decompress to
 /// millions of arrays.
 pub(super) fn check_memory(text: &str) -> Result<(), String> {
-    if text.len() <= JSON_TREE_BYTES_MAX / (OBJECT_BYTES + 1) {
+    let bytes_max = json_tree_bytes_max();
+    if text.len() <= bytes_max / (OBJECT_BYTES + 1) {
         return Ok(());
     }
-    match text.len() + tokens(text).filter_map(|it| it.bytes().next()).map(token_bytes).sum::<usize>() {
-        ..=JSON_TREE_BYTES_MAX => Ok(()),
+    match parsed_bytes(text) {
+        needed if needed <= bytes_max => Ok(()),
         needed => Err(format!(
-            "the JSON values need {needed} bytes of memory; the maximum is {JSON_TREE_BYTES_MAX}. Send smaller \
+            "the JSON values need {needed} bytes of memory; the maximum is {bytes_max}. Send smaller \
              records"
         )),
     }

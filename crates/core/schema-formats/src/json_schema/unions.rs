@@ -1,5 +1,4 @@
-//! Cheaper forms of `anyOf` and `oneOf`, of which `boon` tries each branch. Only validation uses
-//! them.
+//! Cheaper forms of `anyOf` and `oneOf`, for validation only.
 //!
 //! If the branches differ in a constant property, the *tag*, a tree of ordinary `if` nodes leads an
 //! object to the few branches that can have its tag. If they are only types, one node checks them.
@@ -8,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::graph::{Graph, Node, NodeId, TagTest, Types, value_key};
+use super::graph::{Graph, NODE_BYTES, Node, NodeId, TagTest, Types, value_key};
 
 /// Smaller unions are cheaper without a tree.
 const BRANCHES_MIN: usize = 8;
@@ -19,7 +18,7 @@ const TAG_VALUES_MAX: usize = 1_000;
 const TAG_BYTES_MAX: usize = 128;
 const CANDIDATE_TAGS_MAX: usize = 8;
 
-/// The memory of a value in one level of a tree, here and in `boon`.
+/// The memory of a value in one level of a tree.
 const TAG_VALUE_BYTES: usize = 256 + 4 * TAG_BYTES_MAX;
 
 /// A branch, and the values that it allows for the tag.
@@ -179,7 +178,7 @@ impl Tree<'_> {
     }
 
     fn add(&mut self, node: Node) -> NodeId {
-        self.graph.memory_bytes += 2 * size_of::<Node>() + self.path.len();
+        self.graph.memory_bytes += NODE_BYTES + self.path.len();
         self.graph.nodes.push(Node { path: self.path.clone(), ..node });
         self.graph.nodes.len() - 1
     }

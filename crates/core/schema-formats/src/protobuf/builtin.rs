@@ -5,7 +5,6 @@ use protox::file::{FileResolver, GoogleFileResolver};
 use super::{limits::Budget, source::Source};
 
 pub(super) const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
-pub(super) const CONFLUENT_META: &str = "confluent/meta.proto";
 
 /// The path without `.proto`, and the declarations. The directory is the package.
 const FILES: &[(&str, &str)] = &[
@@ -111,7 +110,11 @@ pub(super) fn open(name: &str) -> Option<Source> {
         return GoogleFileResolver::new().open_file(name).ok().map(|file| Source::of(file.into()));
     };
     let package = path.rsplit_once('/')?.0.replace('/', ".");
-    Source::read(&format!("syntax = \"proto3\"; package {package}; {declarations}"), &mut Budget::new()).ok()
+    Source::read(
+        &format!("syntax = \"proto3\"; package {package}; {declarations}"),
+        &mut Budget::new(usize::MAX),
+    )
+    .ok()
 }
 
 fn declarations(name: &str) -> Option<(&'static str, &'static str)> {
@@ -129,7 +132,7 @@ mod tests {
     fn each_built_in_file_can_be_imported() {
         let imports: String = FILES.iter().map(|(path, _)| format!("import \"{path}.proto\";\n")).collect();
         let text = format!("{imports} message M {{ optional confluent.type.Decimal price = 1; }}");
-        ProtobufSchema::parse(&text, &[]).unwrap();
+        ProtobufSchema::parse(&text, &[], usize::MAX).unwrap();
         assert_eq!(crate::protobuf::imports(&text).unwrap(), [""; 0]);
     }
 }

@@ -12,9 +12,12 @@ use prost_reflect::prost_types::{
 
 use super::{
     qualified,
-    source::{self, NO_EDITIONS},
+    visit::{is_options_message, visit_options},
     wire::{Reader, WireType, excerpt},
 };
+use crate::error::InvalidSchema;
+
+pub(super) const NO_EDITIONS: &str = "Protobuf editions are not supported; use the syntax proto2 or proto3";
 
 /// The longest full name, import path or JSON name, in bytes. Each declaration stores its full
 /// name.
@@ -26,6 +29,9 @@ const DEPTH_MAX: usize = 31;
 /// The work for a schema and its imports, in units of about 1 µs.
 const WORK_MAX: usize = 700_000;
 
+/// The memory that the libraries fill in one unit of work, apart from searches.
+const BYTES_PER_WORK: usize = 256;
+
 /// The work for one declaration, without that for its tokens.
 const DECLARATION_WORK: usize = 8;
 
@@ -34,6 +40,8 @@ const DECLARATION_WORK: usize = 8;
 pub(super) struct Budget {
     /// All work so far.
     pub(super) total: usize,
+    /// The most memory that the libraries may need.
+    pub(super) bytes_max: usize,
     linear: usize,
     option_values: usize,
     defaults: usize,
@@ -81,8 +89,8 @@ pub(super) fn tokens(text: &str) -> impl Iterator<Item = &[u8]> {
 }
 
 impl Budget {
-    pub(super) fn new() -> Self {
-        Self::default()
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, ..Self::default() }
     }
 
     fn spend(&mut self, work: usize) -> Result<(), String> {
@@ -96,6 +104,9 @@ impl Budget {
             sum.saturating_add(count * length / per_unit)
         });
         if self.total <= WORK_MAX {
+            if self.linear * BYTES_PER_WORK > self.bytes_max {
+                return Err(InvalidSchema::exceeds_memory(self.bytes_max).0);
+            }
             return Ok(());
         }
         Err("the schema and its imports are too complex; the maximum is about 40,000 fields, or fewer with \
@@ -188,7 +199,7 @@ impl Budget {
             }
         }
         let mut result = Ok(());
-        source::visit_options(file, &mut |options| {
+        visit_options(file, &mut |options| {
             if result.is_ok() {
                 result = options.uninterpreted().iter().try_for_each(|it| self.check_option(it, is_binary));
             }
@@ -225,7 +236,7 @@ impl Budget {
         if depth > DEPTH_MAX {
             return Err(format!("{name}: messages are nested more than {DEPTH_MAX} levels deep"));
         }
-        self.redefines_options |= source::is_options_message(&name);
+        self.redefines_options |= is_options_message(&name);
         check_map_entry(&name, message)?;
         let mut oneof_sizes = vec![0; message.oneof_decl.len()];
         for field in &message.field {

@@ -10,9 +10,8 @@ use prost_reflect::{
 };
 
 use super::{
-    builtin,
+    builtin, camel_case,
     limits::Budget,
-    print::camel_case,
     qualified,
     source::{self, Source},
 };
@@ -49,13 +48,13 @@ pub(super) struct Linker<'a> {
 }
 
 impl<'a> Linker<'a> {
-    pub(super) fn new(references: &[ReferencedSchema<'a>]) -> Self {
+    pub(super) fn new(references: &[ReferencedSchema<'a>], bytes_max: usize) -> Self {
         // `prost-reflect` panics if the messages for options differ from the standard ones.
         let usable = references.iter().filter(|it| it.name != MAIN && it.name != builtin::DESCRIPTOR);
         Self {
             references: usable.map(|it| (it.name, it.text)).collect_tree(),
             pool: DescriptorPool::new(),
-            budget: Budget::new(),
+            budget: Budget::new(bytes_max),
             work: 0,
             exports: BTreeMap::new(),
             names: Vec::new(),
@@ -65,7 +64,7 @@ impl<'a> Linker<'a> {
     /// Links the schema's own file. A second call reuses the imports.
     pub(super) fn link(&mut self, text: &str) -> Result<Linked, String> {
         // The second call only reads the printed form of a descriptor that was within the budget.
-        self.budget = Budget::new();
+        self.budget = Budget::new(self.budget.bytes_max);
         let mut source = Source::read(text, &mut self.budget)?;
         if self.budget.redefines_options {
             // Some clients register their copy of `descriptor.proto`.

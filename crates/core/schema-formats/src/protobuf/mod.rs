@@ -19,6 +19,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 mod validate;
+mod visit;
 mod well_known;
 mod wire;
 
@@ -27,4 +28,15 @@ pub(crate) use schema::{ProtobufSchema, imports};
 /// Appends a name to a scope, which is empty for a file without a package.
 fn qualified(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
+}
+
+/// Returns the default JSON name of a field.
+fn camel_case(name: &str) -> String {
+    let mut parts = name.split('_');
+    let mut out = parts.next().unwrap_or_default().to_owned();
+    for mut characters in parts.map(str::chars) {
+        out.extend(characters.next().map(|first| first.to_ascii_uppercase()));
+        out.extend(characters);
+    }
+    out
 }

@@ -13,6 +13,7 @@ use prost_reflect::{
 };
 
 use super::{
+    camel_case,
     link::{Linked, is_proto3},
     model::{Ranges, scalar_name},
     options::{assignments, check_printed_size, default_literal, quoted},
@@ -92,17 +93,6 @@ fn has_generated_entry(field: &FieldDescriptor) -> bool {
         && entry.descriptor_proto().enum_type.is_empty()
         && matches!(entry.descriptor_proto().field.as_slice(),
             [key, value] if key.number() == 1 && is_plain(key, "key") && is_plain(value, "value"))
-}
-
-/// Returns the default JSON name of a field.
-pub(super) fn camel_case(name: &str) -> String {
-    let mut parts = name.split('_');
-    let mut out = parts.next().unwrap_or_default().to_owned();
-    for mut characters in parts.map(str::chars) {
-        out.extend(characters.next().map(|first| first.to_ascii_uppercase()));
-        out.extend(characters);
-    }
-    out
 }
 
 fn type_name(field: &FieldDescriptorProto) -> String {

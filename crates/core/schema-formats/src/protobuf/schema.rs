@@ -17,7 +17,7 @@ use super::{
     validate,
 };
 use crate::{
-    InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm, compatibility::Comparison,
+    InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm, arguments::Comparison,
     steps::OutOfSteps,
 };
 
@@ -37,18 +37,22 @@ pub(crate) struct ProtobufSchema {
 }
 
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
-    let mut names = Source::read(text, &mut Budget::new()).map_err(InvalidSchema)?.file.dependency;
+    let mut names = Source::read(text, &mut Budget::new(usize::MAX)).map_err(InvalidSchema)?.file.dependency;
     names.retain(|name| !builtin::exists(name));
     Ok(names)
 }
 
 impl ProtobufSchema {
-    pub(crate) fn parse(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, InvalidSchema> {
-        Self::build(text, references).map_err(InvalidSchema)
+    pub(crate) fn parse(
+        text: &str,
+        references: &[ReferencedSchema<'_>],
+        bytes_max: usize,
+    ) -> Result<Self, InvalidSchema> {
+        Self::build(text, references, bytes_max).map_err(InvalidSchema)
     }
 
-    fn build(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, String> {
-        let mut linker = Linker::new(references);
+    fn build(text: &str, references: &[ReferencedSchema<'_>], bytes_max: usize) -> Result<Self, String> {
+        let mut linker = Linker::new(references, bytes_max);
         let linked = linker.link(text)?;
         if !source::is_descriptor(text) {
             return Self::of(text.to_owned(), &linked);
@@ -122,7 +126,8 @@ impl ProtobufSchema {
         steps: &mut Steps,
     ) -> Result<(), InvalidPayload> {
         let message = self.message_at(indexes)?;
-        validate::message(&self.model, message, payload, 0, steps).map_err(|fault| fault.in_root(message))
+        validate::message(&self.model, message, payload, 0, steps)
+            .map_err(|fault| fault.in_root(message.local_name()))
     }
 
     pub(crate) fn decode(
@@ -132,7 +137,8 @@ impl ProtobufSchema {
         steps: &mut Steps,
     ) -> Result<String, InvalidPayload> {
         let message = self.message_at(indexes)?;
-        decode::to_json(&self.model, message, payload, steps).map_err(|fault| fault.in_root(message))
+        decode::to_json(&self.model, message, payload, steps)
+            .map_err(|fault| fault.in_root(message.local_name()))
     }
 
     pub(crate) fn encode(
@@ -143,8 +149,8 @@ impl ProtobufSchema {
     ) -> Result<(Vec<usize>, Vec<u8>), InvalidPayload> {
         let indexes = message.map_or_else(|| Ok(vec![0]), |name| self.tree.indexes_of(name, &self.model))?;
         let message = self.message_at(&indexes)?;
-        let payload =
-            encode::from_json(&self.model, message, json, steps).map_err(|it| it.in_root(message))?;
+        let payload = encode::from_json(&self.model, message, json, steps)
+            .map_err(|it| it.in_root(message.local_name()))?;
         Ok((indexes, payload))
     }
 
@@ -157,7 +163,8 @@ impl ProtobufSchema {
     ) -> Result<(), InvalidPayload> {
         writer.validate(indexes, payload, steps)?;
         let written = writer.message_at(indexes)?;
-        reads::check(&writer.model, &self.model, written, payload, steps).map_err(|it| it.in_root(written))
+        reads::check(&writer.model, &self.model, written, payload, steps)
+            .map_err(|it| it.in_root(written.local_name()))
     }
 
     pub(crate) fn compare(

@@ -7,14 +7,12 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use prost::Message;
-use prost_reflect::prost_types::{
-    self as types, DescriptorProto, EnumDescriptorProto, FileDescriptorProto, UninterpretedOption,
-};
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::{
-    builtin,
-    limits::{self, Budget},
+    limits::{self, Budget, NO_EDITIONS},
     qualified,
+    visit::visit_options,
     wire::{Reader, excerpt},
 };
 
@@ -24,7 +22,7 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-pub(super) const NO_EDITIONS: &str = "Protobuf editions are not supported; use the syntax proto2 or proto3";
+const CONFLUENT_META: &str = "confluent/meta.proto";
 
 /// The fields of `FileDescriptorProto` that [`with_header`] replaces: the name, the three lists of
 /// imports, the source positions and the syntax.
@@ -139,69 +137,11 @@ fn import_confluent_options(file: &mut FileDescriptorProto) {
     });
     let is_imported = file.dependency.iter().any(|name| name.ends_with("meta.proto"));
     if is_used && !is_imported && file.package() != "confluent" {
-        file.dependency.push(builtin::CONFLUENT_META.to_owned());
+        file.dependency.push(CONFLUENT_META.to_owned());
     }
 }
 
 pub(super) fn is_confluent_option(name: &str) -> bool {
     let element = name.strip_prefix("confluent.").and_then(|name| name.strip_suffix("_meta"));
     matches!(element, Some("file" | "message" | "field" | "enum" | "enum_value"))
-}
-
-/// The options of any declaration.
-pub(super) trait Options {
-    fn uninterpreted(&mut self) -> &mut [UninterpretedOption];
-    fn remove(&mut self);
-}
-
-macro_rules! impl_options {
-    ($($name:ident)+) => {
-        $(impl Options for Option<types::$name> {
-            fn uninterpreted(&mut self) -> &mut [UninterpretedOption] {
-                self.as_mut().map_or(&mut [], |options| &mut options.uninterpreted_option)
-            }
-
-            fn remove(&mut self) {
-                *self = None;
-            }
-        })+
-
-        /// Whether `prost-reflect` interprets options with the message of this name.
-        pub(super) fn is_options_message(full_name: &str) -> bool {
-            matches!(full_name.strip_prefix("google.protobuf."), Some($(stringify!($name))|+))
-        }
-    };
-}
-
-impl_options!(
-    FileOptions MessageOptions FieldOptions OneofOptions ExtensionRangeOptions EnumOptions EnumValueOptions
-    ServiceOptions MethodOptions
-);
-
-pub(super) fn visit_options(file: &mut FileDescriptorProto, visit: &mut dyn FnMut(&mut dyn Options)) {
-    visit(&mut file.options);
-    file.extension.iter_mut().for_each(|field| visit(&mut field.options));
-    for service in &mut file.service {
-        visit(&mut service.options);
-        service.method.iter_mut().for_each(|method| visit(&mut method.options));
-    }
-    visit_types(&mut file.message_type, &mut file.enum_type, visit);
-}
-
-fn visit_types(
-    messages: &mut [DescriptorProto],
-    enums: &mut [EnumDescriptorProto],
-    visit: &mut dyn FnMut(&mut dyn Options),
-) {
-    for it in enums {
-        visit(&mut it.options);
-        it.value.iter_mut().for_each(|value| visit(&mut value.options));
-    }
-    for it in messages {
-        visit(&mut it.options);
-        it.field.iter_mut().chain(&mut it.extension).for_each(|field| visit(&mut field.options));
-        it.oneof_decl.iter_mut().for_each(|oneof| visit(&mut oneof.options));
-        it.extension_range.iter_mut().for_each(|range| visit(&mut range.options));
-        visit_types(&mut it.nested_type, &mut it.enum_type, visit);
-    }
 }

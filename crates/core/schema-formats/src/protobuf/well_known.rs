@@ -3,8 +3,8 @@
 use prost_reflect::prost_types::{Duration, Timestamp};
 
 use super::{
+    camel_case,
     model::{Message, Model},
-    print::camel_case,
     wire::{Fault, excerpt},
 };
 

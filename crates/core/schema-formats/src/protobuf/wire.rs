@@ -2,7 +2,6 @@
 
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::model::Message;
 use crate::{InvalidPayload, NESTING_MAX, steps::OutOfSteps};
 
 const FIELD_NUMBER_MAX: u64 = (1 << 29) - 1;
@@ -29,8 +28,8 @@ impl Fault {
         self
     }
 
-    pub(super) fn in_root(mut self, message: &Message) -> InvalidPayload {
-        self.0.path.insert_str(0, message.local_name());
+    pub(super) fn in_root(mut self, message_name: &str) -> InvalidPayload {
+        self.0.path.insert_str(0, message_name);
         *self.0
     }
 }

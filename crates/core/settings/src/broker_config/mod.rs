@@ -28,19 +28,7 @@ mod validation;
 pub use declarations::*;
 pub use validation::{InvalidBrokerConfig, check_update, validate, validate_one};
 
-/// When a broker setting can be changed. The same as "update mode" in Kafka's documentation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UpdateMode {
-    /// Only when a broker starts.
-    ReadOnly,
-    /// At any time, for one broker or for all.
-    PerBroker,
-    /// At any time, but only for all brokers, because the controllers use the value too.
-    ClusterWide,
-    /// At any time, but only for one broker. It cannot be set at the start, because the controllers
-    /// use the value.
-    SingleBroker,
-}
+pub use crate::setting::UpdateMode;
 
 /// A broker setting.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -75,7 +63,7 @@ static SETTINGS: LazyLock<Vec<BrokerSetting>> = LazyLock::new(|| {
         topic_setting: None,
     });
     let topic_defaults =
-        declarations::TOPIC_DEFAULTS.iter().filter_map(|(name, topic_setting, update_mode)| {
+        topic_config::TOPIC_DEFAULTS.iter().filter_map(|(name, topic_setting, update_mode)| {
             let setting = Setting { name, ..*topic_config::setting(topic_setting)? };
             Some(BrokerSetting { setting, update_mode: *update_mode, topic_setting: Some(topic_setting) })
         });

@@ -14,7 +14,7 @@ fn settings_are_sorted_and_their_defaults_are_valid() {
         assert_eq!(setting(it.setting.name), Some(it));
         assert_eq!(validate_one(it.setting.name, it.setting.default), Ok(it));
     }
-    assert_eq!(settings().len(), declarations::BROKER_ONLY.len() + declarations::TOPIC_DEFAULTS.len());
+    assert_eq!(settings().len(), declarations::BROKER_ONLY.len() + topic_config::TOPIC_DEFAULTS.len());
 }
 
 /// Settings that describe the purpose of a single topic.

@@ -24,7 +24,8 @@ pub use declarations::{
     STREAMS_SESSION_TIMEOUT_MS, STREAMS_TASK_OFFSET_INTERVAL_MS, is_bound,
 };
 pub use validation::{
-    InvalidGroupConfig, InvalidGroupId, check_group_id, setting, validate, validate_bounds, without_owner,
+    InvalidGroupConfig, InvalidGroupId, check_group_id, is_owner_entry, names_target_topic, setting,
+    validate, validate_bounds, without_owner,
 };
 
 #[cfg(test)]

@@ -9,9 +9,10 @@ use common::{limits::GROUP_ID_BYTES_MAX, topic_name::TOPIC_NAME_LENGTH_MAX};
 use thiserror::Error;
 
 use super::declarations::{
-    CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS, DEAD_LETTER_OWNER, GroupSetting, SETTINGS,
-    SHARE_HEARTBEAT_INTERVAL_MS, SHARE_SESSION_TIMEOUT_MS, STREAMS_ASSIGNOR_NAME,
-    STREAMS_HEARTBEAT_INTERVAL_MS, STREAMS_SESSION_TIMEOUT_MS,
+    CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS, DEAD_LETTER_OWNER,
+    ERRORS_DEADLETTERQUEUE_TOPIC_NAME, GroupSetting, SETTINGS, SHARE_HEARTBEAT_INTERVAL_MS,
+    SHARE_SESSION_TIMEOUT_MS, STREAMS_ASSIGNOR_NAME, STREAMS_HEARTBEAT_INTERVAL_MS,
+    STREAMS_SESSION_TIMEOUT_MS,
 };
 use crate::{Configs, SettingKey, ValueKind, setting::shorten};
 
@@ -102,7 +103,7 @@ pub fn without_owner(stored: &Configs) -> Configs {
 
 /// Checks all settings of a group. A group without settings is always valid.
 pub fn validate(configs: &Configs, cluster_configs: &Configs) -> Result<(), InvalidGroupConfig> {
-    for (name, value) in configs.iter().filter(|(name, _)| *name != DEAD_LETTER_OWNER) {
+    for (name, value) in configs.iter().filter(|(name, _)| !is_owner_entry(name)) {
         let known = setting(name)?;
         let has_names = matches!(known.setting.kind, ValueKind::TopicName | ValueKind::Names);
         let bytes_max = if has_names { TOPIC_NAME_LENGTH_MAX } else { VALUE_BYTES_MAX };
@@ -204,4 +205,14 @@ fn effective_value(
 /// Returns the cluster-wide value of a broker setting, or its default.
 fn broker_value(key: SettingKey<i32>, cluster_configs: &Configs) -> i64 {
     key.read(cluster_configs.get(key.name()).map(String::as_str)).into()
+}
+
+/// Whether a setting names a topic that brokers write to, on behalf of the user who sets it.
+pub fn names_target_topic(name: &str) -> bool {
+    name == ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name()
+}
+
+/// Whether an entry is not a setting, but records the user who has named a target topic.
+pub fn is_owner_entry(name: &str) -> bool {
+    name == DEAD_LETTER_OWNER
 }

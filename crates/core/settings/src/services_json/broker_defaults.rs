@@ -3,16 +3,24 @@
 use common::BrokerId;
 
 use super::{
-    checks,
-    cluster::BrokerEntry,
     error::{ConfigError, ConfigErrors},
+    fields::Section,
     json::JsonNode,
-    read,
+    members::{BROKER, BrokerEntry, check_listeners, read_broker_with_id},
+    read::ObjectReader,
     security::SecurityMode,
 };
 
 /// The path of the section in the file.
 pub(super) const PATH: &str = "services.storage-defaults";
+
+/// `storage-defaults`. It has the fields of a broker except the first one, `id`.
+pub(super) static BROKER_DEFAULTS: Section = Section {
+    title: "services.storage-defaults",
+    description: "A broker without its own entry. `{id}` in `host`, `advertisedHost`, `url` and `dataDir` is \
+                  replaced with the id of the broker, also in listeners.",
+    fields: BROKER.fields.split_at(1).1,
+};
 
 /// The fields in which `{id}` is replaced, also in listeners.
 const FIELDS_WITH_ID: [&str; 4] = ["host", "advertisedHost", "url", "dataDir"];
@@ -29,8 +37,10 @@ impl BrokerDefaults {
     /// Returns the fields that are invalid with this id.
     pub fn entry(&self, id: BrokerId, mode: SecurityMode) -> Result<BrokerEntry, ConfigErrors> {
         let mut errors = Vec::new();
-        let broker = read::default_broker(&with_id(&self.0, &id.to_string()), id, &mut errors);
-        errors.extend(checks::listeners(&format!("{PATH}.listeners"), &broker, mode));
+        let node = with_id(&self.0, &id.to_string());
+        let object = ObjectReader::new(PATH.to_owned(), &node, &BROKER_DEFAULTS, &mut errors);
+        let broker = read_broker_with_id(&object, id.0, &mut errors);
+        errors.extend(check_listeners(&format!("{PATH}.listeners"), &broker, mode));
         if errors.is_empty() { Ok(broker) } else { Err(ConfigErrors(errors)) }
     }
 

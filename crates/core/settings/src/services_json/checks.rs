@@ -1,23 +1,49 @@
 //! Rules that involve several fields. An error is reported at the later field's path and shows both
 //! values.
 
-use std::{collections::BTreeMap, net::IpAddr, time::Duration};
+use std::net::IpAddr;
 
 use common::{Endpoint, endpoint::is_loopback};
 
 use super::{
-    cluster::{BrokerEntry, ClusterConfig},
+    cluster::{ClusterConfig, read_cluster},
     database::DatabaseUrl,
-    error::ConfigError,
+    error::{ConfigError, ConfigErrors, UniqueValues},
+    members::{BrokerEntry, check_listeners},
     security::{AuthorizationMode, SecurityMode},
-    timings::{HEARTBEATS_PER_ELECTION_MIN, HEARTBEATS_PER_SESSION_MIN, REQUESTS_PER_SESSION_MIN},
+    timings::{HEARTBEATS_PER_ELECTION_MIN, HEARTBEATS_PER_SESSION_MIN, REQUESTS_PER_SESSION_MIN, ms},
 };
 
-pub(super) fn all(config: &ClusterConfig) -> Vec<ConfigError> {
+impl ClusterConfig {
+    /// Parses and checks the text of a `services.json`.
+    ///
+    /// # Errors
+    /// Returns all errors in the text.
+    pub fn parse(text: &str) -> Result<Self, ConfigErrors> {
+        let (mut config, mut errors) = read_cluster(text)?;
+        errors.extend(all(&config));
+        if !errors.is_empty() {
+            return Err(ConfigErrors(errors));
+        }
+        config.warnings = warnings(&config);
+        Ok(config)
+    }
+
+    /// Checks a configuration that was created or changed in code.
+    ///
+    /// # Errors
+    /// Returns all errors in the configuration.
+    pub fn check(&self) -> Result<(), ConfigErrors> {
+        let errors = all(self);
+        if errors.is_empty() { Ok(()) } else { Err(ConfigErrors(errors)) }
+    }
+}
+
+fn all(config: &ClusterConfig) -> Vec<ConfigError> {
     let mut errors = duplicates(config);
     for (position, broker) in config.brokers.iter().enumerate() {
         let path = format!("services.storage-services[{position}].listeners");
-        errors.extend(listeners(&path, broker, config.security.mode));
+        errors.extend(check_listeners(&path, broker, config.security.mode));
         errors.extend(advertised_hosts(&path, broker));
     }
     errors.extend(config.broker_defaults.iter().flat_map(|defaults| defaults.errors(config.security.mode)));
@@ -37,7 +63,7 @@ fn authorization(config: &ClusterConfig) -> Option<ConfigError> {
 }
 
 /// Returns warnings about settings that are valid, but probably not intended.
-pub(super) fn warnings(config: &ClusterConfig) -> Vec<String> {
+fn warnings(config: &ClusterConfig) -> Vec<String> {
     let nodes = config.metadata_nodes.len();
     let mut warnings = Vec::new();
     if nodes.is_multiple_of(2) {
@@ -63,64 +89,6 @@ pub(super) fn warnings(config: &ClusterConfig) -> Vec<String> {
 /// Whether this is an address such as `0.0.0.0`, which is only valid for listening.
 fn is_any_address(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
-}
-
-/// Detects values that occur more than once.
-#[derive(Default)]
-struct UniqueValues {
-    /// The path at which each value was seen.
-    paths: BTreeMap<String, String>,
-    errors: Vec<ConfigError>,
-}
-
-impl UniqueValues {
-    /// Adds a value that must be unique in the cluster.
-    fn add(&mut self, path: String, value: String, name: &str) {
-        self.add_with_key(path, value.clone(), &value, name);
-    }
-
-    /// Adds a value that must be unique on its machine.
-    fn add_on(&mut self, machine: &str, path: String, value: &str, name: &str) {
-        self.add_with_key(path, format!("{machine} {value}"), value, name);
-    }
-
-    fn add_with_key(&mut self, path: String, key: String, value: &str, name: &str) {
-        match self.paths.get(&key) {
-            Some(first) => {
-                let problem = format!("{name} {value} is already used by {first}; it must be unique");
-                self.errors.push(ConfigError { path, problem });
-            }
-            None => {
-                self.paths.insert(key, path);
-            }
-        }
-    }
-}
-
-/// Checks the named listeners of a broker.
-pub(super) fn listeners(path: &str, broker: &BrokerEntry, mode: SecurityMode) -> Vec<ConfigError> {
-    let mut names = UniqueValues::default();
-    let mut errors = Vec::new();
-    if let Some(port) = broker.kafka_port.filter(|_| !broker.listeners.is_empty()) {
-        let problem = format!("the broker also has kafkaPort {port}; use only one of the two fields");
-        errors.push(ConfigError { path: path.to_owned(), problem });
-    }
-    for (position, listener) in broker.listeners.iter().enumerate() {
-        names.add(format!("{path}[{position}].name"), listener.name.to_string(), "listener");
-        if let Some((field, problem)) = listener.tls_conflict(position) {
-            errors.push(ConfigError {
-                path: format!("{path}[{position}].{field}"),
-                problem: problem.to_owned(),
-            });
-        }
-        if listener.needs_certificates() && mode == SecurityMode::Off {
-            let problem =
-                format!("{} requires certificates; set security.mode to optional", listener.protocol);
-            errors.push(ConfigError { path: format!("{path}[{position}].protocol"), problem });
-        }
-    }
-    errors.extend(names.errors);
-    errors
 }
 
 /// Checks the advertised hosts of a listed broker. The others can get theirs from an option.
@@ -230,10 +198,6 @@ fn plain_path(path: &str) -> String {
     let absolute = path.starts_with('/');
     let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     format!("{}{}", if absolute { "/" } else { "" }, parts.join("/"))
-}
-
-fn ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn raft_timings(config: &ClusterConfig) -> Vec<ConfigError> {

@@ -1,17 +1,24 @@
 //! The parsed configuration of a cluster.
 
-use common::{BrokerId, ClusterId, Endpoint, NodeId};
+use common::{BrokerId, ClusterId, NodeId, endpoint::is_loopback};
+use serde_json::{Value, json};
 
 use super::{
-    broker_defaults::BrokerDefaults,
-    checks,
-    database::DatabaseUrl,
-    error::ConfigErrors,
-    listeners::ListenerEntry,
-    path_list::split_paths,
-    read, render,
-    security::SecurityConfig,
-    timings::{BrokerTimings, RaftTimings, TimingProfile},
+    broker_defaults::{BROKER_DEFAULTS, BrokerDefaults},
+    error::{ConfigError, ConfigErrors},
+    fields::{BROKERS_MAX, FieldKind, METADATA_NODES_MAX, Presence, Section, field},
+    json::JsonNode,
+    listeners::LISTENER,
+    members::{
+        BROKER, BrokerEntry, METADATA_NODE, MetadataNodeEntry, read_broker, read_metadata_node, write_broker,
+        write_metadata_node,
+    },
+    read::ObjectReader,
+    security::{OIDC, SECURITY, SecurityConfig, read_security, write_security},
+    timings::{
+        BROKER_TIMINGS, BrokerTimings, RAFT, RaftTimings, TimingProfile, read_broker_timings, read_raft,
+        write_broker_timings, write_raft,
+    },
 };
 
 /// The members of a cluster and its timings. In a valid configuration, ids, addresses, directories
@@ -38,59 +45,7 @@ pub struct ClusterConfig {
     pub warnings: Vec<String>,
 }
 
-/// A metadata node in the configuration.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MetadataNodeEntry {
-    /// The id. At least 1.
-    pub id: NodeId,
-    /// The address to listen on.
-    pub host: String,
-    /// The port of the REST API and of Raft.
-    pub port: u16,
-    /// The URL at which others reach the node, without a trailing `/`.
-    pub url: String,
-    /// The database. Variables such as `${VAR}` are not expanded yet.
-    pub database: DatabaseUrl,
-}
-
-/// A broker in the configuration.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerEntry {
-    pub id: BrokerId,
-    /// The address to listen on.
-    pub host: String,
-    /// The port of the REST API.
-    pub port: u16,
-    /// The URL at which others reach the REST API, without a trailing `/`.
-    pub url: String,
-    /// The port of the Kafka listener, if the broker has a single listener without a name.
-    pub kafka_port: Option<u16>,
-    /// The host at which Kafka clients reach the broker, if it differs from the host in `url`.
-    pub kafka_host: Option<String>,
-    /// The named Kafka listeners. [`BrokerEntry::kafka_listeners`] covers both these and
-    /// `kafka_port`.
-    pub listeners: Vec<ListenerEntry>,
-    /// The replica data directories, in the list format that [`split_paths`] parses.
-    pub data_dir: String,
-    /// The failure domain.
-    pub rack: Option<String>,
-}
-
 impl ClusterConfig {
-    /// Parses and checks the text of a `services.json`.
-    ///
-    /// # Errors
-    /// Returns all errors in the text.
-    pub fn parse(text: &str) -> Result<Self, ConfigErrors> {
-        let (mut config, mut errors) = read::cluster(text)?;
-        errors.extend(checks::all(&config));
-        if !errors.is_empty() {
-            return Err(ConfigErrors(errors));
-        }
-        config.warnings = checks::warnings(&config);
-        Ok(config)
-    }
-
     /// Returns the cluster that `dmq up` starts without a file. All processes run on this machine,
     /// on the default ports.
     pub fn local(metadata_nodes: u16, brokers: u16) -> Self {
@@ -120,18 +75,9 @@ impl ClusterConfig {
         }
     }
 
-    /// Checks a configuration that was created or changed in code.
-    ///
-    /// # Errors
-    /// Returns all errors in the configuration.
-    pub fn check(&self) -> Result<(), ConfigErrors> {
-        let errors = checks::all(self);
-        if errors.is_empty() { Ok(()) } else { Err(ConfigErrors(errors)) }
-    }
-
     /// Returns the text of a `services.json` with this configuration.
     pub fn to_json(&self) -> String {
-        render::cluster(self)
+        write_cluster(self)
     }
 
     /// Returns the metadata node with this id.
@@ -150,51 +96,149 @@ impl ClusterConfig {
     }
 }
 
-impl MetadataNodeEntry {
-    /// Returns a node on this machine. All other fields have their `services.json` defaults.
-    pub fn local(id: u64, port: u16) -> Self {
-        Self {
-            id: NodeId(id),
-            host: "localhost".to_owned(),
-            port,
-            url: Endpoint::new("localhost", port).url(),
-            database: default_database(id),
-        }
-    }
-}
-
-impl BrokerEntry {
-    /// Returns a broker on this machine. All other fields have their `services.json` defaults.
-    pub fn local(id: i32, port: u16, kafka_port: Option<u16>) -> Self {
-        Self {
-            id: BrokerId(id),
-            host: "localhost".to_owned(),
-            port,
-            url: Endpoint::new("localhost", port).url(),
-            kafka_port,
-            kafka_host: None,
-            listeners: Vec::new(),
-            data_dir: default_data_dir(id),
-            rack: None,
-        }
-    }
-
-    /// Returns the replica data directories.
-    pub fn data_dirs(&self) -> Vec<String> {
-        split_paths(&self.data_dir)
-    }
-}
-
 /// Returns port 19092 for broker 101, 19093 for broker 102, and so on. These are below Linux's
 /// ephemeral ports (32768 and up), which outgoing connections can occupy.
 fn local_kafka_port(n: u16) -> u16 {
     19_091_u16.saturating_add(n)
 }
 
-pub(super) fn default_database(id: u64) -> DatabaseUrl {
-    DatabaseUrl::sqlite(&format!("data/metadata-{id}/raft.db"))
+/// The top level of the file.
+pub(super) static FILE: Section = Section {
+    title: "services.json",
+    description: "The members of a cluster and its timings.",
+    fields: &[
+        field(
+            "clusterId",
+            FieldKind::Name(64),
+            Presence::Required,
+            "Name of the cluster. Nodes, brokers and databases of other clusters are rejected.",
+        ),
+        field("services", FieldKind::Section(&SERVICES), Presence::Required, "The processes of the cluster."),
+        field("raft", FieldKind::Section(&RAFT), Presence::Default("{}"), "Timings between metadata nodes."),
+        field(
+            "broker",
+            FieldKind::Section(&BROKER_TIMINGS),
+            Presence::Default("{}"),
+            "Timings between brokers and the controller.",
+        ),
+        field(
+            "security",
+            FieldKind::Section(&SECURITY),
+            Presence::Default("{}"),
+            "Encryption of all connections, and permissions.",
+        ),
+    ],
+};
+
+/// `services`.
+pub(super) static SERVICES: Section = Section {
+    title: "services",
+    description: "The processes of the cluster.",
+    fields: &[
+        field(
+            "metadata-services",
+            FieldKind::List(&METADATA_NODE, 1, METADATA_NODES_MAX),
+            Presence::Required,
+            "The metadata nodes. Use an odd number: one node more tolerates no additional failure.",
+        ),
+        field(
+            "storage-services",
+            FieldKind::List(&BROKER, 0, BROKERS_MAX),
+            Presence::Default("[]"),
+            "The brokers that start with the cluster. Others can register later.",
+        ),
+        field(
+            "storage-defaults",
+            FieldKind::Section(&BROKER_DEFAULTS),
+            Presence::Derived("only listed brokers can start"),
+            "The entry of all brokers that `storage-services` does not list.",
+        ),
+    ],
+};
+
+/// All sections, in documentation order.
+pub(super) static SECTIONS: [&Section; 10] = [
+    &FILE,
+    &SERVICES,
+    &METADATA_NODE,
+    &BROKER,
+    &LISTENER,
+    &BROKER_DEFAULTS,
+    &RAFT,
+    &BROKER_TIMINGS,
+    &SECURITY,
+    &OIDC,
+];
+
+/// The maximum size of the file. Even large clusters need only a few hundred kB.
+const FILE_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Parses the text.
+///
+/// An invalid field is replaced by its default, so that the rest of the file can be checked as
+/// well. The configuration is valid only if the list of errors is empty.
+pub(super) fn read_cluster(text: &str) -> Result<(ClusterConfig, Vec<ConfigError>), ConfigErrors> {
+    let file_error = |problem: String| ConfigErrors(vec![ConfigError { path: "(file)".to_owned(), problem }]);
+    if text.len() > FILE_BYTES_MAX {
+        return Err(file_error(format!(
+            "the file is {} bytes long; the maximum is {FILE_BYTES_MAX}",
+            text.len()
+        )));
+    }
+    let node: JsonNode =
+        serde_json::from_str(text).map_err(|error| file_error(format!("invalid JSON: {error}")))?;
+    let mut errors = Vec::new();
+    let file = ObjectReader::new(String::new(), &node, &FILE, &mut errors);
+    let services = file.section("services", &mut errors);
+    let metadata_nodes: Vec<MetadataNodeEntry> = services
+        .list("metadata-services", &mut errors)
+        .iter()
+        .map(|node| read_metadata_node(node, &mut errors))
+        .collect();
+    let brokers = services
+        .list("storage-services", &mut errors)
+        .iter()
+        .map(|node| read_broker(node, &mut errors))
+        .collect();
+    let broker_defaults = services.entry("storage-defaults", &mut errors).1.cloned().map(BrokerDefaults);
+    let all_loopback = metadata_nodes.iter().all(|node| is_loopback(&node.host));
+    let (profile, raft) = read_raft(&file.section("raft", &mut errors), all_loopback, &mut errors);
+    let broker = read_broker_timings(&file.section("broker", &mut errors), &mut errors);
+    let cluster_id = ClusterId(file.text("clusterId", &mut errors).unwrap_or_default());
+    let security = read_security(&file.section("security", &mut errors), &mut errors);
+    let warnings = Vec::new();
+    let config = ClusterConfig {
+        cluster_id,
+        metadata_nodes,
+        brokers,
+        broker_defaults,
+        profile,
+        raft,
+        broker,
+        security,
+        warnings,
+    };
+    Ok((config, errors))
 }
 
-pub(super) fn default_data_dir(id: i32) -> String {
-    format!("data/broker-{id}")
+fn write_cluster(config: &ClusterConfig) -> String {
+    let nodes: Vec<Value> = config.metadata_nodes.iter().map(write_metadata_node).collect();
+    let brokers: Vec<Value> = config.brokers.iter().map(write_broker).collect();
+    let mut value = json!({
+        "clusterId": config.cluster_id,
+        "services": {"metadata-services": nodes, "storage-services": brokers},
+        "raft": write_raft(config.profile, &config.raft),
+        "broker": write_broker_timings(&config.broker),
+    });
+    if let Some(defaults) = &config.broker_defaults
+        && let Some(Value::Object(services)) = value.get_mut("services")
+    {
+        services.insert("storage-defaults".to_owned(), defaults.0.to_value());
+    }
+    if config.security != SecurityConfig::default()
+        && let Value::Object(fields) = &mut value
+    {
+        fields.insert("security".to_owned(), write_security(&config.security));
+    }
+    format!("{value:#}\n")
 }

@@ -2,7 +2,10 @@
 
 use std::fmt::Write as _;
 
-use super::fields::{Field, FieldKind, Presence, SECTIONS};
+use super::{
+    cluster::SECTIONS,
+    fields::{Field, FieldKind, Presence},
+};
 
 /// Returns one table for each section of `services.json`, with the columns field, value, default
 /// and meaning.

@@ -1,6 +1,6 @@
 //! Errors in a configuration.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use thiserror::Error;
 
@@ -28,5 +28,37 @@ impl fmt::Display for ConfigErrors {
             write!(f, "{error}")?;
         }
         Ok(())
+    }
+}
+
+/// Detects values that occur more than once.
+#[derive(Default)]
+pub(super) struct UniqueValues {
+    /// The path at which each value was seen.
+    paths: BTreeMap<String, String>,
+    pub(super) errors: Vec<ConfigError>,
+}
+
+impl UniqueValues {
+    /// Adds a value that must be unique in the cluster.
+    pub(super) fn add(&mut self, path: String, value: String, name: &str) {
+        self.add_with_key(path, value.clone(), &value, name);
+    }
+
+    /// Adds a value that must be unique on its machine.
+    pub(super) fn add_on(&mut self, machine: &str, path: String, value: &str, name: &str) {
+        self.add_with_key(path, format!("{machine} {value}"), value, name);
+    }
+
+    pub(super) fn add_with_key(&mut self, path: String, key: String, value: &str, name: &str) {
+        match self.paths.get(&key) {
+            Some(first) => {
+                let problem = format!("{name} {value} is already used by {first}; it must be unique");
+                self.errors.push(ConfigError { path, problem });
+            }
+            None => {
+                self.paths.insert(key, path);
+            }
+        }
     }
 }

@@ -1,8 +1,12 @@
 //! The Kafka listeners of a broker in the configuration.
 
-use common::{Endpoint, Listener, ListenerName, SecurityProtocol};
+use common::{Listener, ListenerName, SecurityProtocol, limits::LISTENER_NAME_LENGTH_MAX};
+use serde_json::{Value, json};
 
-use super::cluster::BrokerEntry;
+use super::{
+    fields::{FieldKind, PORT, Presence, Section, field},
+    read::{Errors, ObjectReader},
+};
 
 /// A Kafka listener of a broker: the address to listen on, and the address advertised to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,34 +76,94 @@ impl ListenerEntry {
     }
 }
 
-impl BrokerEntry {
-    /// Returns the Kafka listeners. The first one is used for inter-broker traffic. `kafkaPort` is
-    /// shorthand for a single listener named PLAINTEXT.
-    pub fn kafka_listeners(&self) -> Vec<ListenerEntry> {
-        match self.kafka_port {
-            Some(port) => vec![ListenerEntry::plaintext(&self.host, port, &self.kafka_advertised_host())],
-            None => self.listeners.clone(),
-        }
-    }
+/// An element of `listeners`.
+pub(super) static LISTENER: Section = Section {
+    title: "services.storage-services[].listeners[]",
+    description: "A Kafka listener. Its clients receive the addresses that the brokers advertise for \
+                  listeners of this name.",
+    fields: &[
+        field(
+            "name",
+            FieldKind::Name(LISTENER_NAME_LENGTH_MAX),
+            Presence::Required,
+            "Name of the listener, for example `EXTERNAL`. Use the same names on all brokers.",
+        ),
+        field("host", FieldKind::Host, Presence::Derived("`host` of the broker"), "Address to listen on."),
+        field("port", FieldKind::Integer(PORT, ""), Presence::Required, "Port to listen on."),
+        field(
+            "advertisedHost",
+            FieldKind::Host,
+            Presence::Derived("`advertisedHost` of the broker"),
+            "Host at which clients of this listener reach the broker.",
+        ),
+        field(
+            "advertisedPort",
+            FieldKind::Integer(PORT, ""),
+            Presence::Derived("`port`"),
+            "Port at which clients of this listener reach the broker.",
+        ),
+        field(
+            "protocol",
+            FieldKind::Choice(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
+            Presence::Derived("the protocol with this `name`, otherwise `PLAINTEXT`"),
+            "Protocol of the listener. `SSL` and `SASL_SSL` refuse connections without TLS. `SASL_PLAINTEXT` \
+             and `SASL_SSL` refuse clients that do not log in.",
+        ),
+        field(
+            "certificate",
+            FieldKind::Name(LISTENER_NAME_LENGTH_MAX),
+            Presence::Derived("the certificate of the broker"),
+            "Certificate for the clients of this listener, from any CA. `public` selects `public.crt` and \
+             `public.key` in `security.directory`.",
+        ),
+        field(
+            "tlsEndsAt",
+            FieldKind::Choice(&["broker", "proxy"]),
+            Presence::Derived("`broker`"),
+            "With `proxy`, the listener accepts logins without TLS. Only the proxy that ends TLS must be able \
+             to reach its port.",
+        ),
+    ],
+};
 
-    /// Advertises `host` for the REST API, and for the listeners without their own advertised host.
-    pub fn advertise_host(&mut self, host: &str) {
-        let previous = self.kafka_advertised_host();
-        for listener in self.listeners.iter_mut().filter(|listener| listener.advertised_host == previous) {
-            host.clone_into(&mut listener.advertised_host);
-        }
-        let port = Endpoint::parse_url(&self.url).map_or(self.port, |url| url.port());
-        self.url = Endpoint::new(host, port).url();
-        self.kafka_host = None;
+/// `host` and `advertised_host` are those of the broker.
+pub(super) fn read_listener(
+    object: &ObjectReader<'_>,
+    host: &str,
+    advertised_host: &str,
+    errors: &mut Errors,
+) -> ListenerEntry {
+    let name = object.text("name", errors).and_then(|name| ListenerName::new(&name).ok());
+    let name = name.unwrap_or(ListenerName::PLAINTEXT);
+    let protocol = object.text("protocol", errors);
+    let protocol = SecurityProtocol::ALL.into_iter().find(|it| protocol.as_deref() == Some(it.as_str()));
+    let port = object.port("port", errors).unwrap_or_default();
+    ListenerEntry {
+        protocol: protocol.unwrap_or_else(|| SecurityProtocol::of_listener(&name)),
+        name,
+        host: object.optional_host("host", errors).unwrap_or_else(|| host.to_owned()),
+        port,
+        advertised_host: object
+            .optional_host("advertisedHost", errors)
+            .unwrap_or_else(|| advertised_host.to_owned()),
+        advertised_port: object.port("advertisedPort", errors).unwrap_or(port),
+        certificate: object.text("certificate", errors),
+        tls_ends_at_proxy: object.text("tlsEndsAt", errors).as_deref() == Some("proxy"),
     }
+}
 
-    /// Returns the default advertised host for listeners that do not specify their own.
-    pub(super) fn kafka_advertised_host(&self) -> String {
-        self.kafka_host.clone().unwrap_or_else(|| self.advertised_host())
+pub(super) fn write_listener(listener: &ListenerEntry) -> Value {
+    let mut fields = json!({
+        "name": listener.name,
+        "host": listener.host,
+        "port": listener.port,
+        "advertisedHost": listener.advertised_host,
+        "advertisedPort": listener.advertised_port,
+        "protocol": listener.protocol,
+    });
+    if let Some(fields) = fields.as_object_mut() {
+        fields.extend(listener.certificate.as_ref().map(|name| ("certificate".to_owned(), json!(name))));
+        fields.extend(listener.tls_ends_at_proxy.then(|| ("tlsEndsAt".to_owned(), json!("proxy"))));
     }
-
-    /// Returns the host at which others reach the REST API of the broker.
-    pub fn advertised_host(&self) -> String {
-        Endpoint::parse_url(&self.url).map_or_else(|| self.host.clone(), |url| url.host().to_owned())
-    }
+    fields
 }

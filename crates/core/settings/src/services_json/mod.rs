@@ -1,17 +1,14 @@
 //! The cluster configuration file, `services.json`.
 //!
-//! - `fields`: every field, its allowed values, its default and its description.
-//! - `read`: parses the file. [`ClusterConfig::parse`] is the entry point.
-//! - `checks`: rules that involve several fields.
-//! - `cluster`, `database`, `security`, `timings`: the parsed configuration.
-//! - `listeners`: the Kafka listeners of a broker.
-//! - `broker_defaults`: the entry of the brokers that the file does not list.
-//! - `render`: writes a configuration as a file.
+//! - `cluster`, `members`, `listeners`, `broker_defaults`, `timings`, `security`: the sections.
+//!   Each file has their type, the declarations of their fields, their reader and their writer.
+//! - `fields`, `read`: the kinds of fields, and how their values are read.
+//! - `checks`: rules that involve several fields. [`ClusterConfig::parse`] is the entry point.
 //! - `docs`, `schema`: the tables in `docs/reference/configuration.md` and
 //!   `docs/reference/services.schema.json`.
 //!
-//! Each field is declared once, in `fields`. The parser, the JSON schema and the documentation use
-//! that declaration. The parser is strict: it reports all errors at once, each with the path of the
+//! Each field is declared once. The parser, the JSON schema and the documentation all use that
+//! declaration. The parser is strict: it reports all errors at once, each with the path of the
 //! field, its value and the allowed values.
 //!
 //! This crate does not perform I/O. `runtime::services_json` reads the file and the environment
@@ -26,19 +23,20 @@ mod error;
 mod fields;
 mod json;
 mod listeners;
+mod members;
 mod path_list;
 mod read;
-mod render;
 mod schema;
 mod security;
 mod timings;
 
 pub use broker_defaults::BrokerDefaults;
-pub use cluster::{BrokerEntry, ClusterConfig, MetadataNodeEntry};
+pub use cluster::ClusterConfig;
 pub use database::{DatabaseKind, DatabaseUrl, InvalidDatabaseUrl, MissingVariable, redact_url};
 pub use docs::markdown;
 pub use error::{ConfigError, ConfigErrors};
 pub use listeners::ListenerEntry;
+pub use members::{BrokerEntry, MetadataNodeEntry};
 pub use path_list::{join_paths, split_paths};
 pub use schema::json_schema;
 pub use security::{AuthorizationMode, OidcConfig, SecurityConfig, SecurityMode};

@@ -4,7 +4,10 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Map, Value, json};
 
-use super::fields::{FILE, Field, FieldKind, Presence, Section};
+use super::{
+    cluster::FILE,
+    fields::{Field, FieldKind, Presence, Section},
+};
 
 /// Returns the schema (draft 2020-12), which is stored in `docs/reference/services.schema.json`. A
 /// schema cannot express rules that involve several fields; only the parser checks them.

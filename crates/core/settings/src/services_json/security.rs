@@ -2,6 +2,13 @@
 
 use std::{fmt, str::FromStr};
 
+use serde_json::{Map, Value, json};
+
+use super::{
+    fields::{FieldKind, Presence, Section, field},
+    read::{Errors, ObjectReader},
+};
+
 /// Whether connections are encrypted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum SecurityMode {
@@ -133,4 +140,143 @@ impl Default for SecurityConfig {
             oidc: None,
         }
     }
+}
+
+/// The maximum length of a claim's name or value, in bytes.
+const CLAIM_BYTES_MAX: usize = 255;
+
+/// `security`.
+pub(super) static SECURITY: Section = Section {
+    title: "security",
+    description: "Encryption of all connections with TLS, and the permissions of users.",
+    fields: &[
+        field(
+            "mode",
+            FieldKind::Choice(SecurityMode::NAMES),
+            Presence::Default("\"off\""),
+            "`required` refuses connections without TLS. `optional` accepts both on the same port, and \
+             encrypts connections between nodes that support it. `off` must be in the file if other machines \
+             can connect.",
+        ),
+        field(
+            "directory",
+            FieldKind::Directory,
+            Presence::Default("\"data/security\""),
+            "Directory with the certificates: `ca.crt`, `node.crt` and `node.key`, optionally `users-ca.crt` \
+             and `revoked.crl`. The files of a process can have its name instead, such as `broker-101.crt`. \
+             Changed files are used without a restart.",
+        ),
+        field(
+            "authorization",
+            FieldKind::Choice(AuthorizationMode::NAMES),
+            Presence::Default("\"off\""),
+            "`enforce` refuses requests without permission. `report` only logs them, except for changes \
+             of users and ACLs. `off` gives all permissions to all clients.",
+        ),
+        field(
+            "superUsers",
+            FieldKind::Text(4096),
+            Presence::Derived("none"),
+            "Users with all permissions, separated by `;`, for example `User:admin;User:backup`.",
+        ),
+        field(
+            "certificateNames",
+            FieldKind::Text(4096),
+            Presence::Derived("the common name"),
+            "Rules that map the subject of a client certificate to a user, as in Kafka's \
+             `ssl.principal.mapping.rules`.",
+        ),
+        field(
+            "oidc",
+            FieldKind::Section(&OIDC),
+            Presence::Derived("none"),
+            "The identity provider whose access tokens users can log in with.",
+        ),
+    ],
+};
+
+/// `security.oidc`.
+pub(super) static OIDC: Section = Section {
+    title: "security.oidc",
+    description: "An identity provider with OpenID Connect. If `oidc-ca.crt` exists in `security.directory`, \
+                  the certificate of the provider must be signed by this CA instead of one that the \
+                  operating system trusts.",
+    fields: &[
+        field(
+            "issuer",
+            FieldKind::HttpsUrl,
+            Presence::Required,
+            "URL of the provider, exactly as in the claim `iss` of its tokens. \
+             `<issuer>/.well-known/openid-configuration` must exist.",
+        ),
+        field(
+            "audience",
+            FieldKind::Text(CLAIM_BYTES_MAX),
+            Presence::Required,
+            "Value that the claim `aud` of a token must contain.",
+        ),
+        field(
+            "userClaim",
+            FieldKind::Text(CLAIM_BYTES_MAX),
+            Presence::Default("\"sub\""),
+            "Claim with the name of the user. Users must not be able to change it.",
+        ),
+        field(
+            "groupsClaim",
+            FieldKind::Text(CLAIM_BYTES_MAX),
+            Presence::Default("\"groups\""),
+            "Claim with the groups of the user, which become roles. A dot selects a field of an object: \
+             `realm_access.roles`.",
+        ),
+    ],
+};
+
+pub(super) fn read_security(object: &ObjectReader<'_>, errors: &mut Errors) -> SecurityConfig {
+    let default = SecurityConfig::default();
+    let is_mode_set = object.entry("mode", errors).1.is_some();
+    let mode = object.text("mode", errors).and_then(|mode| mode.parse().ok());
+    let authorization = object.text("authorization", errors).and_then(|mode| mode.parse().ok());
+    SecurityConfig {
+        mode: mode.unwrap_or(default.mode),
+        is_mode_set,
+        directory: object.text("directory", errors).unwrap_or(default.directory),
+        authorization: authorization.unwrap_or(default.authorization),
+        super_users: object.text("superUsers", errors),
+        certificate_names: object.text("certificateNames", errors),
+        oidc: read_oidc(&object.section("oidc", errors), errors),
+    }
+}
+
+fn read_oidc(object: &ObjectReader<'_>, errors: &mut Errors) -> Option<OidcConfig> {
+    let mut text = |name| object.text(name, errors);
+    let issuer = text("issuer");
+    let audience = text("audience");
+    let user_claim = text("userClaim")?;
+    let groups_claim = text("groupsClaim")?;
+    Some(OidcConfig { issuer: issuer?, audience: audience?, user_claim, groups_claim })
+}
+
+pub(super) fn write_security(config: &SecurityConfig) -> Value {
+    let SecurityConfig { mode, is_mode_set, directory, authorization, super_users, certificate_names, oidc } =
+        config;
+    let mut fields = Map::new();
+    if *is_mode_set || *mode != SecurityMode::Off {
+        fields.insert("mode".to_owned(), json!(mode.as_str()));
+    }
+    fields.insert("directory".to_owned(), json!(directory));
+    if *authorization != AuthorizationMode::Off {
+        fields.insert("authorization".to_owned(), json!(authorization.as_str()));
+    }
+    for (name, text) in [("superUsers", super_users), ("certificateNames", certificate_names)] {
+        if let Some(text) = text {
+            fields.insert(name.to_owned(), json!(text));
+        }
+    }
+    if let Some(OidcConfig { issuer, audience, user_claim, groups_claim }) = oidc {
+        let oidc = json!({
+            "issuer": issuer, "audience": audience, "userClaim": user_claim, "groupsClaim": groups_claim,
+        });
+        fields.insert("oidc".to_owned(), oidc);
+    }
+    Value::Object(fields)
 }

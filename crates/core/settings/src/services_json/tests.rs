@@ -469,7 +469,7 @@ fn the_schema_and_the_tables_in_docs_match_the_declarations() {
 
 /// Any JSON value. Some field names occur in the file.
 fn any_json() -> impl Strategy<Value = serde_json::Value> {
-    let names = fields::SECTIONS.iter().flat_map(|section| section.fields).map(|field| field.name);
+    let names = cluster::SECTIONS.iter().flat_map(|section| section.fields).map(|field| field.name);
     let name = proptest::sample::select(names.collect::<Vec<_>>()).prop_map(str::to_owned);
     let leaf = prop_oneof![
         Just(serde_json::Value::Null),

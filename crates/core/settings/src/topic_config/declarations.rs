@@ -2,6 +2,7 @@
 
 use crate::{
     Setting, SettingKey, ValueKind,
+    setting::UpdateMode::{self, ClusterWide, PerBroker},
     setting_key::{SettingValue, holds_all},
 };
 
@@ -172,3 +173,43 @@ settings! {
         "Elect a replica that may lack acknowledged records if no other replica can lead. Records may be \
          lost.";
 }
+
+/// Broker settings that provide defaults for topic settings. Each entry is the broker setting name,
+/// the topic setting name and the update mode.
+///
+/// Settings that determine which replica can lead, or what an acknowledgement guarantees, are the
+/// same for all brokers.
+pub(crate) const TOPIC_DEFAULTS: &[(&str, &str, UpdateMode)] = &[
+    ("compression.gzip.level", "compression.gzip.level", PerBroker),
+    ("compression.type", "compression.type", PerBroker),
+    ("compression.zstd.level", "compression.zstd.level", PerBroker),
+    ("log.cleaner.delete.retention.ms", "delete.retention.ms", PerBroker),
+    ("log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", PerBroker),
+    ("log.cleaner.min.cleanable.ratio", "min.cleanable.dirty.ratio", PerBroker),
+    ("log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", PerBroker),
+    ("log.cleanup.policy", "cleanup.policy", PerBroker),
+    ("log.deletion.retention.ms", "deletion.retention.ms", ClusterWide),
+    ("log.flush.interval.messages", "flush.messages", PerBroker),
+    ("log.flush.interval.ms", "flush.ms", PerBroker),
+    ("log.flush.policy", "flush.policy", ClusterWide),
+    ("log.index.size.max.bytes", "segment.index.bytes", PerBroker),
+    ("log.local.retention.bytes", "local.retention.bytes", PerBroker),
+    ("log.local.retention.ms", "local.retention.ms", PerBroker),
+    ("log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms", PerBroker),
+    ("log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms", PerBroker),
+    ("log.message.timestamp.type", "message.timestamp.type", PerBroker),
+    ("log.record.validation.enable", "record.validation.enable", PerBroker),
+    ("log.remote.copy.lag.bytes", "remote.copy.lag.bytes", PerBroker),
+    ("log.remote.copy.lag.ms", "remote.copy.lag.ms", PerBroker),
+    ("log.remote.storage.enable", "remote.storage.enable", ClusterWide),
+    ("log.retention.bytes", "retention.bytes", PerBroker),
+    ("log.retention.ms", "retention.ms", PerBroker),
+    ("log.roll.jitter.ms", "segment.jitter.ms", PerBroker),
+    ("log.roll.ms", "segment.ms", PerBroker),
+    ("log.segment.bytes", "segment.bytes", PerBroker),
+    ("log.segment.delete.delay.ms", "file.delete.delay.ms", PerBroker),
+    ("max.decompressed.message.bytes", "max.decompressed.message.bytes", PerBroker),
+    ("message.max.bytes", "max.message.bytes", PerBroker),
+    ("min.insync.replicas", "min.insync.replicas", ClusterWide),
+    ("unclean.leader.election.enable", "unclean.leader.election.enable", ClusterWide),
+];

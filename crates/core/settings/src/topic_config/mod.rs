@@ -2,6 +2,7 @@
 //! `LogConfig`).
 //!
 //! - `declarations`: each setting, for example `retention.ms`.
+//! - `reader`: reads the typed value of one setting.
 //! - `removal`: compares the settings that can remove records.
 //! - `schemas`: the settings for the validation of records.
 //! - `validation`: checks values before they are stored.
@@ -19,12 +20,14 @@
 //! [`ValueKind::AlwaysMet`]: crate::ValueKind::AlwaysMet
 
 mod declarations;
+mod reader;
 mod removal;
 mod schemas;
 mod validation;
 mod values;
 
 pub use declarations::SETTINGS;
+pub(crate) use declarations::TOPIC_DEFAULTS;
 pub use schemas::{SchemaValidation, SubjectNameStrategy, ValidationMode};
 pub use validation::{InvalidTopicConfig, validate, validate_change};
 pub use values::{

@@ -1,6 +1,6 @@
 //! [`SchemaValidation`]: the settings that make a topic check its records against their schemas.
 
-use super::{declarations::*, values::ConfigReader};
+use super::{declarations::*, reader::ConfigReader};
 use crate::Configs;
 
 /// The checks that the leaders of a topic run before they append a record.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use common::{BrokerId, CollectTree, MinInsyncReplicas, PartitionId, Topic};
 
-use super::{BATCH_BYTES_MAX, DEAD_LETTER_DEFAULTS, SchemaValidation, declarations::*};
-use crate::{Configs, SettingKey, SettingValue};
+use super::{BATCH_BYTES_MAX, DEAD_LETTER_DEFAULTS, SchemaValidation, declarations::*, reader::ConfigReader};
+use crate::Configs;
 
 /// The effective settings of a topic: its own values, and the defaults where it has none.
 ///
@@ -198,6 +198,11 @@ impl TopicConfig {
         config
     }
 
+    /// Whether the topic takes a setting from the defaults of the cluster if it has no own value.
+    pub fn inherits(&self, name: &str) -> bool {
+        !self.accepts_dead_letters || DEAD_LETTER_DEFAULTS.iter().all(|(own, _)| *own != name)
+    }
+
     /// Parses `configs`, which have been [validated](super::validate).
     pub fn new(configs: &Configs) -> Self {
         let reader = ConfigReader(configs);
@@ -277,15 +282,7 @@ pub fn unclean_leader_election_enable(configs: &Configs) -> bool {
     ConfigReader(configs).get(UNCLEAN_LEADER_ELECTION_ENABLE)
 }
 
-/// Parses the settings of a topic.
-pub(super) struct ConfigReader<'a>(pub(super) &'a Configs);
-
 impl ConfigReader<'_> {
-    /// Returns the value that the topic sets, or the default.
-    pub(super) fn get<T: SettingValue>(&self, key: SettingKey<T>) -> T {
-        key.read(self.0.get(key.name()).map(String::as_str))
-    }
-
     fn cleanup_policy(&self) -> CleanupPolicy {
         let policies = self.get(CLEANUP_POLICY);
         let has = |word| policies.split(',').any(|policy| policy.trim() == word);

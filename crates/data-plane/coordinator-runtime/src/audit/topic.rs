@@ -5,10 +5,7 @@ use std::time::Duration;
 use common::topic_name::AUDIT_TOPIC;
 use metadata_cache::image::SharedImage;
 
-use crate::{
-    topic::CoordinatorTopicError,
-    topic_creator::{TopicCreator, created_or_exists},
-};
+use crate::topic_creator::{CoordinatorTopicError, TopicCreator, created_or_exists};
 
 /// How long entries are kept.
 pub(super) const RETENTION: Duration = Duration::from_secs(90 * 24 * 3600);

@@ -2,10 +2,9 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use common::{LeaderEpoch, pool::Requester};
+use common::{LeaderEpoch, Now, Token, pool::Requester};
 use coordinator::{
-    Coordinator, CoordinatorConfig, Decision, Now, ProducerId, Record, Reply, Request, Token, Topics,
-    Transaction,
+    Coordinator, CoordinatorConfig, Decision, ProducerId, Record, Reply, Request, Topics, Transaction,
     api::OffsetCommitTopic,
     streams_records::{StreamsGroupChange, StreamsRecord},
 };

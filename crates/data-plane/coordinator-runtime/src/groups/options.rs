@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use common::CollectTree;
 use common::topic_name::CONSUMER_OFFSETS_TOPIC;
 use coordinator::{GroupConfig, GroupId, StreamsConfig, StreamsGroupConfig};
-use runtime::clock;
+use runtime::{clock, memory::MemoryShare};
 use settings::{Configs, SettingKey, broker_config, group_config};
 
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
@@ -45,7 +45,7 @@ pub(super) fn coordinator_settings(
             .get(broker_config::OFFSET_METADATA_MAX_BYTES)
             .min(OFFSET_METADATA_BYTES_MAX),
         record_bytes_max: record_bytes_max(config, image, CONSUMER_OFFSETS_TOPIC),
-        memory_bytes_max: memory::bytes_max(config),
+        memory_bytes_max: memory::bytes_max(config, MemoryShare::Groups),
         offsets_retention_ms: if is_cleanup_paused { i64::MAX } else { minutes.saturating_mul(60_000) },
         offsets_retention_check_interval_ms: clock::as_signed_ms(
             config.get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS),

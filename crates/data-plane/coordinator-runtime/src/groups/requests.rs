@@ -18,6 +18,7 @@ use replica_manager::{PartitionError, Partitions};
 use runtime::{
     Tasks, blocking,
     budget::{PoolCollector, Turns},
+    memory::MemoryShare,
 };
 use settings::broker_config;
 use tokio::time::timeout;
@@ -241,18 +242,18 @@ impl Groups {
 
     /// Returns the memory usage of all groups that this broker coordinates.
     pub fn memory(&self) -> MemoryUsage {
-        self.shared.memory.usage(memory::bytes_max(&self.shared.config))
+        self.shared.memory.usage(memory::bytes_max(&self.shared.config, MemoryShare::Groups))
     }
 
     /// Adds the pool of groups to the metrics `dmq_pool_*`.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         let pool = self.shared.memory.pool.clone();
         let config = self.shared.config.clone();
-        pools.add("groups", move || pool.usage(memory::bytes_max(&config)));
+        pools.add("groups", move || pool.usage(memory::bytes_max(&config, MemoryShare::Groups)));
     }
 
     /// Returns the stages of all coordinators on this broker.
-    pub(super) fn stages(&self) -> Vec<(PartitionId, Stage)> {
+    pub(crate) fn stages(&self) -> Vec<(PartitionId, Stage)> {
         self.shared.host.stages()
     }
 

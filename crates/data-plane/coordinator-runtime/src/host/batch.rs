@@ -8,8 +8,8 @@
 
 use bytes::Bytes;
 use commit_log::TransactionGuard;
-use common::Offset;
-use coordinator::{Token, Transaction};
+use common::{Offset, Token};
+use coordinator::Transaction;
 use record_batch::{BatchBuilder, BuildError, ProducerId, ProducerStamp};
 
 /// A batch that has reached this size accepts no further decisions.

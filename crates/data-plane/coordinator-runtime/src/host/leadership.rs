@@ -25,7 +25,7 @@ use crate::state_machine::StateMachine;
 type Led = BTreeMap<PartitionId, (LeaderEpoch, Arc<Partition>)>;
 
 /// The source of the settings and the context.
-pub(crate) trait Inputs<M: StateMachine>: Send + 'static {
+pub trait Inputs<M: StateMachine>: Send + 'static {
     /// Returns the current settings.
     fn config(&self) -> M::Config;
 
@@ -37,7 +37,7 @@ pub(crate) trait Inputs<M: StateMachine>: Send + 'static {
 
 impl<M: StateMachine> Host<M> {
     /// Starts the task that starts and stops owners for the partitions of the topic.
-    pub(crate) fn follow_leadership(
+    pub fn follow_leadership(
         self: &Arc<Self>,
         image: &SharedImage,
         partitions: &Partitions,

@@ -3,17 +3,19 @@
 //!
 //! - [`leadership`] starts an owner when this broker becomes the leader of a partition, and stops
 //!   it when another broker takes over.
-//! - [`owner`] is the task of one partition. It [loads](load) the state, then [serves](serve)
+//! - [`run`] is the task of an [`owner`]. It [loads](load) the state, then [serves](serve)
 //!   requests. [`batch`] collects the records that it appends, [`actions`] the work that starts
 //!   once they are committed, and [`stage`] exposes its stage to other tasks.
 //! - [`routing`] passes requests and markers to owners.
 
 mod actions;
 mod batch;
+mod error;
 mod leadership;
 mod load;
 mod owner;
 mod routing;
+mod run;
 mod serve;
 mod stage;
 
@@ -23,43 +25,21 @@ use std::{
     sync::{Arc, RwLock},
 };
 
-use commit_log::ProducerError;
 use common::{CollectTree, LeaderEpoch, PartitionId, pool};
 use replica_manager::Partition;
 use runtime::{RunningClock, TaskHandle, Tasks, budget::KeyedSemaphore, lock::abort_if_poisoned};
-use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 
 use self::owner::{Command, PLACES_PER_USER};
-pub(crate) use self::{leadership::Inputs, routing::ReplyReceiver, stage::Stage};
+pub(crate) use self::stage::Stage;
+pub use self::{error::CoordinatorError, leadership::Inputs, routing::ReplyReceiver};
 use crate::{
     state_machine::{ActionSink, StateMachine},
     topic::CoordinatorTopic,
 };
 
-/// The reason why a coordinator cannot respond now. Clients retry, on this broker or another one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum CoordinatorError {
-    /// The internal topic does not exist or accepts no records (COORDINATOR_NOT_AVAILABLE).
-    #[error("the coordinator is not available")]
-    NotAvailable,
-    /// The coordinator is loading its state (COORDINATOR_LOAD_IN_PROGRESS).
-    #[error("the coordinator is loading")]
-    Loading,
-    /// Another broker is the coordinator (NOT_COORDINATOR).
-    #[error("this broker is not the coordinator")]
-    NotCoordinator,
-    /// The coordinator lost its state while it was processing the request. The request may have
-    /// taken effect (NOT_COORDINATOR).
-    #[error("the coordinator failed during the request, which may have taken effect")]
-    InDoubt,
-    /// The producer cannot write to its transaction, either temporarily or permanently.
-    #[error(transparent)]
-    Producer(#[from] ProducerError),
-}
-
 /// The state machines of one internal topic on this broker.
-pub(crate) struct Host<M: StateMachine> {
+pub struct Host<M: StateMachine> {
     topic: CoordinatorTopic,
     owners: RwLock<BTreeMap<PartitionId, Entry<M>>>,
     /// The places of each user in the queues.
@@ -91,7 +71,7 @@ impl<M: StateMachine> fmt::Debug for Host<M> {
 impl<M: StateMachine> Host<M> {
     /// Creates a host without state machines. [`follow_leadership`](Host::follow_leadership) starts
     /// them.
-    pub(crate) fn new(
+    pub fn new(
         tasks: &Tasks,
         topic: CoordinatorTopic,
         config: M::Config,
@@ -113,7 +93,7 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Returns the internal topic.
-    pub(crate) fn topic(&self) -> &CoordinatorTopic {
+    pub fn topic(&self) -> &CoordinatorTopic {
         &self.topic
     }
 
@@ -123,7 +103,7 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Returns the partitions that have an owner on this broker.
-    pub(crate) fn partitions(&self) -> Vec<PartitionId> {
+    pub fn partitions(&self) -> Vec<PartitionId> {
         self.read(|owners| owners.keys().copied().collect())
     }
 
@@ -138,7 +118,7 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Returns the partitions that cannot be loaded, with the errors.
-    pub(crate) fn load_errors(&self) -> BTreeMap<PartitionId, String> {
+    pub fn load_errors(&self) -> BTreeMap<PartitionId, String> {
         let failed = self.stages().into_iter().filter(|(_, stage)| !stage.serves());
         failed.filter_map(|(id, stage)| Some((id, stage.load_error()?))).collect_tree()
     }

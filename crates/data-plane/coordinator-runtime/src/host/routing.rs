@@ -20,7 +20,7 @@ use crate::state_machine::StateMachine;
 
 /// The pending reply of an owner.
 #[derive(Debug)]
-pub(crate) struct ReplyReceiver<M: StateMachine> {
+pub struct ReplyReceiver<M: StateMachine> {
     reply: oneshot::Receiver<Result<M::Reply, CoordinatorError>>,
     /// Set if the reply must not come from an owner that has been replaced.
     check: Option<LeadershipCheck>,
@@ -29,7 +29,7 @@ pub(crate) struct ReplyReceiver<M: StateMachine> {
 
 impl<M: StateMachine> ReplyReceiver<M> {
     /// Waits for the reply.
-    pub(crate) async fn receive(self) -> Result<M::Reply, CoordinatorError> {
+    pub async fn receive(self) -> Result<M::Reply, CoordinatorError> {
         // If the owner has stopped, it has dropped the reply sender.
         let reply = self.reply.await.map_err(|_| CoordinatorError::InDoubt)??;
         if let Some(check) = self.check {
@@ -47,13 +47,13 @@ impl<M: StateMachine> Host<M> {
     ///
     /// # Errors
     /// Returns [`CoordinatorError::NotCoordinator`] if the topic does not exist.
-    pub(crate) fn partition_of(&self, id: &str) -> Result<PartitionId, CoordinatorError> {
+    pub fn partition_of(&self, id: &str) -> Result<PartitionId, CoordinatorError> {
         self.topic.partition_of(id).ok_or(CoordinatorError::NotCoordinator)
     }
 
     /// Like [`submit`](Self::submit), for a request of a client. It first waits while other
     /// requests of the same user take all of that user's places in the queue.
-    pub(crate) async fn submit_for(
+    pub async fn submit_for(
         &self,
         user: pool::Owner,
         partition: PartitionId,
@@ -70,7 +70,7 @@ impl<M: StateMachine> Host<M> {
     /// # Errors
     /// Returns [`CoordinatorError`]. It is [`CoordinatorError::Loading`] until this broker has
     /// started the owner of a partition that it leads.
-    pub(crate) async fn submit(
+    pub async fn submit(
         &self,
         partition: PartitionId,
         request: M::Request,
@@ -114,7 +114,7 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Sends a request to the owner of a partition, and waits for the reply.
-    pub(crate) async fn call(
+    pub async fn call(
         &self,
         partition: PartitionId,
         request: M::Request,
@@ -127,7 +127,7 @@ impl<M: StateMachine> Host<M> {
     ///
     /// # Errors
     /// [`CoordinatorError`] if an owner cannot respond, for example while it is loading.
-    pub(crate) async fn call_all(
+    pub async fn call_all(
         &self,
         user: &pool::Owner,
         request: M::Request,
@@ -155,7 +155,7 @@ impl<M: StateMachine> Host<M> {
 
     /// Like [`call_all`](Self::call_all), but skips all owners that cannot respond. The replies
     /// can be stale, so that periodic work causes no requests to other brokers.
-    pub(crate) async fn call_available(&self, request: M::Request) -> Vec<M::Reply>
+    pub async fn call_available(&self, request: M::Request) -> Vec<M::Reply>
     where
         M::Request: Clone,
     {
@@ -172,7 +172,7 @@ impl<M: StateMachine> Host<M> {
 
     /// Like [`submit`](Self::submit), but returns immediately and ignores the reply. Has no effect
     /// if the owner is not ready.
-    pub(crate) fn send(&self, partition: PartitionId, request: M::Request) {
+    pub fn send(&self, partition: PartitionId, request: M::Request) {
         let Ok(queue) = self.queue_of(partition) else { return };
         let (reply_to, _) = oneshot::channel();
         let sent = queue.try_send(Command::Request { request, guard: None, reply_to, places: None });
@@ -203,7 +203,7 @@ impl<M: StateMachine> Host<M> {
     }
 
     /// Returns a partition that has an owner on this broker.
-    pub(crate) fn partition(&self, partition: PartitionId) -> Result<Arc<Partition>, CoordinatorError> {
+    pub fn partition(&self, partition: PartitionId) -> Result<Arc<Partition>, CoordinatorError> {
         self.read(|owners| match owners.get(&partition) {
             Some(entry) if entry.stage.serves() => Ok(Arc::clone(&entry.partition)),
             Some(_) => Err(CoordinatorError::Loading),
@@ -250,6 +250,7 @@ mod tests {
             partitions: 1,
             replication_factor: 1,
             min_insync_replicas: None,
+            unclean_leader_election: None,
             configured_brokers: 1,
             segment_bytes: 1 << 20,
         };

@@ -19,7 +19,8 @@ use std::{
 };
 
 use commit_log::{ProducerError, TransactionGuard, TransactionMarker};
-use coordinator::{Now, ProducerId, Token};
+use common::{Now, Token};
+use coordinator::ProducerId;
 use kafka_wire::EncodeError;
 use record_batch::{BuildError, TransactionResult};
 use replica_manager::{AckResult, PartitionError, PendingAck};

@@ -1,9 +1,9 @@
 //! The transaction state machine: the `coordinator` crate's `transactions` module, with records in
 //! Kafka's format.
 
-use common::LeaderEpoch;
+use common::{LeaderEpoch, Now, Token};
 use coordinator::{
-    Now, ProducerId, Token,
+    ProducerId,
     transactions::{
         Action, Reply, Request, TransactionConfig, TransactionDecision, TransactionMemory, Transactions,
     },

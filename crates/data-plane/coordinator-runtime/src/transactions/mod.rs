@@ -7,7 +7,6 @@
 //!   scheduled by [`marker_queue`].
 //! - [`verifier`] sends requests to the coordinators on other brokers.
 //! - [`broker_client`] manages the connections for both.
-//! - [`collector`] exposes the metrics.
 //!
 //! # The interface of the marker sender
 //!
@@ -42,7 +41,6 @@
 mod actions;
 mod broker_client;
 mod codec;
-mod collector;
 mod machine;
 mod marker_hold;
 mod marker_queue;
@@ -54,7 +52,6 @@ mod verifier;
 pub(crate) use self::machine::TransactionMachine;
 pub use self::{
     actions::PendingAction,
-    collector::TransactionCollector,
     marker_sender::MarkerSender,
     requests::Transactions,
     verifier::{TransactionCheck, TransactionVerifier},

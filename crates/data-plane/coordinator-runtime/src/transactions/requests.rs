@@ -6,7 +6,7 @@ use common::{LeaderEpoch, PartitionId, pool::Owner, topic_name::TRANSACTION_STAT
 use coordinator::transactions::{Call, TransactionConfig, TransactionMemory};
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica_manager::Partitions;
-use runtime::{Tasks, budget::PoolCollector, clock};
+use runtime::{Tasks, budget::PoolCollector, clock, memory::MemoryShare};
 use settings::broker_config;
 
 use super::{PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold};
@@ -118,12 +118,12 @@ impl Transactions {
     }
 
     /// Returns the number of markers that this broker has to write or to send.
-    pub(super) fn pending_markers(&self) -> usize {
+    pub(crate) fn pending_markers(&self) -> usize {
         self.shared.markers.pending()
     }
 
     /// Returns the number of ids that were removed before their expiry.
-    pub(super) fn evictions(&self) -> u64 {
+    pub(crate) fn evictions(&self) -> u64 {
         self.shared.memory.evictions()
     }
 
@@ -131,7 +131,9 @@ impl Transactions {
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         let memory = self.shared.memory.clone();
         let config = self.shared.config.clone();
-        pools.add("transactional_ids", move || memory.usage(secondary_bytes_max(&config)));
+        pools.add("transactional_ids", move || {
+            memory.usage(secondary_bytes_max(&config, MemoryShare::TransactionalIds))
+        });
     }
 
     pub(super) fn markers(&self) -> &MarkerHold {
@@ -149,7 +151,7 @@ impl Transactions {
     }
 
     /// Returns the stages of all coordinators on this broker.
-    pub(super) fn stages(&self) -> Vec<(PartitionId, Stage)> {
+    pub(crate) fn stages(&self) -> Vec<(PartitionId, Stage)> {
         self.shared.host.stages()
     }
 
@@ -178,7 +180,7 @@ impl Inputs<TransactionMachine> for TransactionInputs {
                 self.config.get(broker_config::TRANSACTIONAL_ID_EXPIRATION_MS),
             ),
             record_bytes_max: record_bytes_max(&self.config, &self.image, TRANSACTION_STATE_TOPIC),
-            memory_bytes_max: secondary_bytes_max(&self.config),
+            memory_bytes_max: secondary_bytes_max(&self.config, MemoryShare::TransactionalIds),
             ..TransactionConfig::default()
         }
     }

@@ -10,17 +10,25 @@ use coordinator::{
     ProducerId,
     transactions::{AddPartitionsToTxn, ProducerIdentity, TransactionPartition},
 };
-use kafka_wire::{
-    ErrorCode,
-    messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse},
-};
+use kafka_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use super::shared::RequestContext;
+use super::prelude::*;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: AddOffsetsToTxnRequest,
-) -> AddOffsetsToTxnResponse {
+impl Api for AddOffsetsToTxnRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::TransactionalId(Operation::Write), Need::Group(Operation::Read)]),
+        "Write on the transactional id, Read on the group",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let error_code = add(&context, &request).await.err().unwrap_or_default();
     AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }
 }
@@ -42,4 +50,11 @@ async fn add(context: &RequestContext, request: &AddOffsetsToTxnRequest) -> Resu
         partitions: vec![partition],
     };
     context.call_transaction_coordinator(&request.transactional_id, add).await
+}
+
+fn authorize(request: AddOffsetsToTxnRequest, guard: &Guard<'_>) -> Verdict<AddOffsetsToTxnRequest> {
+    match guard.refuse_offsets(&request.transactional_id, &request.group_id) {
+        None => allowed(request),
+        Some(error_code) => Verdict::Refused(AddOffsetsToTxnResponse { error_code, ..Default::default() }),
+    }
 }

@@ -19,23 +19,39 @@ use coordinator::{
     transactions::{AddPartitionsToTxn, ProducerIdentity, TransactionPartition, VerifyPartitions},
 };
 use futures_util::future::join_all;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
-        add_partitions_to_txn::{
-            AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopic,
-            AddPartitionsToTxnTopicResult, AddPartitionsToTxnTransaction,
-        },
+use kafka_wire::messages::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
+    add_partitions_to_txn::{
+        AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopic,
+        AddPartitionsToTxnTopicResult, AddPartitionsToTxnTransaction,
     },
 };
 
-use super::shared::RequestContext;
+use super::prelude::*;
+use crate::cost::CALL_BYTES;
 
 /// First version that contains several transactions.
 const SEVERAL_SINCE: i16 = 4;
 
-pub(super) async fn handle(
+impl Api for AddPartitionsToTxnRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::ByVersion {
+            older: &Need::AllOf(&[Need::TransactionalId(Operation::Write), Need::Topic(Operation::Write)]),
+            since: SEVERAL_SINCE,
+            newer: &Need::Cluster(Operation::ClusterAction),
+        },
+        "Write on the transactional id and the topics; since version 4, ClusterAction on the cluster",
+    );
+    const COST: Cost<Self> = Cost { item_bytes: CALL_BYTES / 2, ..Cost::CALLS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
@@ -172,4 +188,44 @@ fn topic_result(topic: &AddPartitionsToTxnTopic, codes: &Codes<'_>) -> AddPartit
             .unwrap_or(codes.all),
     });
     AddPartitionsToTxnTopicResult { name: topic.name.clone(), results_by_partition: results.collect() }
+}
+
+fn authorize(request: AddPartitionsToTxnRequest, guard: &Guard<'_>) -> Verdict<AddPartitionsToTxnRequest> {
+    if guard.version() >= SEVERAL_SINCE {
+        if guard.cluster(Operation::ClusterAction) {
+            return allowed(request);
+        }
+        return Verdict::Refused(AddPartitionsToTxnResponse {
+            error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+            ..Default::default()
+        });
+    }
+    let may_write = guard.transactional_id(Operation::Write, &request.v3_and_below_transactional_id);
+    let code_of = |topic: &AddPartitionsToTxnTopic| {
+        if !may_write {
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        } else if guard.topic(Operation::Write, &topic.name) {
+            ErrorCode::NONE
+        } else {
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+        }
+    };
+    let codes: Vec<ErrorCode> = request.v3_and_below_topics.iter().map(code_of).collect();
+    if may_write && codes.iter().all(|code| code.is_none()) {
+        return allowed(request);
+    }
+    let results = request.v3_and_below_topics.into_iter().zip(codes).map(|(topic, code)| {
+        // The coordinator adds all partitions or none.
+        let partition_error_code = if code.is_none() { ErrorCode::OPERATION_NOT_ATTEMPTED } else { code };
+        let partition =
+            |partition_index| AddPartitionsToTxnPartitionResult { partition_index, partition_error_code };
+        AddPartitionsToTxnTopicResult {
+            name: topic.name,
+            results_by_partition: topic.partitions.into_iter().map(partition).collect(),
+        }
+    });
+    Verdict::Refused(AddPartitionsToTxnResponse {
+        results_by_topic_v3_and_below: results.collect(),
+        ..Default::default()
+    })
 }

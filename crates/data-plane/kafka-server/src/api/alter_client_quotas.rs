@@ -11,13 +11,10 @@ use std::{
 
 use access::quota::{QuotaEntity, QuotaKey, QuotaTarget, QuotaValue};
 use http_api::quotas::AlterQuotasRequest;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        AlterClientQuotasRequest, AlterClientQuotasResponse,
-        alter_client_quotas::{
-            OpData, RequestEntityData, RequestEntryData, ResponseEntityData, ResponseEntryData,
-        },
+use kafka_wire::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse,
+    alter_client_quotas::{
+        OpData, RequestEntityData, RequestEntryData, ResponseEntityData, ResponseEntryData,
     },
 };
 use metadata_client::api;
@@ -26,8 +23,9 @@ use tokio::time::timeout;
 
 use super::{
     create_topics::decide,
+    prelude::*,
     shared::{
-        METADATA_WAIT, Refusal, RequestContext, error_fields,
+        METADATA_WAIT, Refusal, error_fields,
         quota_entities::{CLIENT_ID, IP, USER, named_target},
         request_items::{duplicate_item, find_duplicates, run_concurrently},
     },
@@ -37,7 +35,20 @@ use crate::errors;
 /// The rounding tolerance for a floating-point value that must be a whole number, as in Kafka.
 const ROUNDING_ERROR: f64 = 1e-6;
 
-pub(super) async fn handle(
+impl Api for AlterClientQuotasRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::AlterConfigs), "AlterConfigs on the cluster");
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
@@ -156,6 +167,21 @@ fn parse_value(key: QuotaKey, value: f64) -> Result<QuotaValue, Refusal> {
 
 fn invalid(message: String) -> Refusal {
     Refusal::new(ErrorCode::INVALID_REQUEST, message)
+}
+
+fn authorize(request: AlterClientQuotasRequest, guard: &Guard<'_>) -> Verdict<AlterClientQuotasRequest> {
+    if guard.cluster(Operation::AlterConfigs) {
+        return allowed(request);
+    }
+    let part =
+        |RequestEntityData { entity_type, entity_name }| ResponseEntityData { entity_type, entity_name };
+    let refused = |entry: RequestEntryData| ResponseEntryData {
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        error_message: None,
+        entity: entry.entity.into_iter().map(part).collect(),
+    };
+    let entries = request.entries.into_iter().map(refused).collect();
+    Verdict::Refused(AlterClientQuotasResponse { entries, ..Default::default() })
 }
 
 #[cfg(test)]

@@ -10,17 +10,33 @@ use kafka_wire::messages::{
 };
 use settings::{Configs, topic_config::READ_ONLY};
 
-use super::shared::{
-    Refusal, RequestContext,
-    configs::missing_value,
-    error_fields,
-    request_items::{duplicate_item, find_duplicates},
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        configs::missing_value,
+        error_fields,
+        request_items::{duplicate_item, find_duplicates},
+    },
 };
+use crate::rights::CONFIGS_DENIED;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: AlterConfigsRequest,
-) -> AlterConfigsResponse {
+impl Api for AlterConfigsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Topic(Operation::AlterConfigs),
+        "AlterConfigs on the topic, the group or the cluster",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut response = AlterConfigsResponse::default();
     let key = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
     let duplicates = find_duplicates(request.resources.iter().map(key));
@@ -59,4 +75,20 @@ async fn alter(
         configs.entry(name).or_insert(value);
     }
     context.set_configs(&target, configs, |_| true, validate_only).await
+}
+
+fn authorize(mut request: AlterConfigsRequest, guard: &Guard<'_>) -> Verdict<AlterConfigsRequest> {
+    let mut refused = Vec::new();
+    request.resources.retain(|resource| {
+        let configs = resource.configs.iter().map(|config| (config.name.as_str(), config.value.as_deref()));
+        let code = guard.refuse_config_change(resource.resource_type, &resource.resource_name, configs);
+        refused.extend(code.map(|error_code| AlterConfigsResourceResponse {
+            error_code,
+            error_message: Some(CONFIGS_DENIED.to_owned()),
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.clone(),
+        }));
+        code.is_none()
+    });
+    Verdict::Allowed(request, Box::new(|response, _| response.responses.extend(refused)))
 }

@@ -6,22 +6,30 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use common::{BrokerId, CollectTree, Partition, PartitionId, TopicName, text};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-        alter_partition_reassignments::{
-            ReassignablePartition, ReassignablePartitionResponse, ReassignableTopic,
-            ReassignableTopicResponse,
-        },
+use kafka_wire::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    alter_partition_reassignments::{
+        ReassignablePartition, ReassignablePartitionResponse, ReassignableTopic, ReassignableTopicResponse,
     },
 };
 use metadata_client::api;
 
-use super::shared::{Refusal, RequestContext};
+use super::{prelude::*, shared::Refusal};
 use crate::{Server, errors};
 
-pub(super) async fn handle(
+impl Api for AlterPartitionReassignmentsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
@@ -119,4 +127,15 @@ fn parse_reassignment(
 /// completes.
 fn target_replicas(partition: &Partition) -> usize {
     partition.reassignment.as_ref().map_or(partition.replicas.len(), |moving| moving.target.len())
+}
+
+fn authorize(
+    request: AlterPartitionReassignmentsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<AlterPartitionReassignmentsRequest> {
+    if guard.cluster(Operation::Alter) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(AlterPartitionReassignmentsResponse { error_code, ..Default::default() })
 }

@@ -7,18 +7,27 @@
 use std::{path::Path, sync::Arc};
 
 use common::TopicName;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
-        alter_replica_log_dirs::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
-    },
+use kafka_wire::messages::{
+    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
+    alter_replica_log_dirs::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
 };
 use replica_manager::TopicRef;
 
-use super::shared::RequestContext;
+use super::prelude::*;
 
-pub(super) async fn handle(
+impl Api for AlterReplicaLogDirsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
@@ -72,4 +81,20 @@ fn request_move(context: &RequestContext, path: &str, topic: &str, index: i32) -
             if is_assigned { ErrorCode::NONE } else { code }
         }
     }
+}
+
+fn authorize(request: AlterReplicaLogDirsRequest, guard: &Guard<'_>) -> Verdict<AlterReplicaLogDirsRequest> {
+    if guard.cluster(Operation::Alter) {
+        return allowed(request);
+    }
+    let failed = |partition_index: i32| AlterReplicaLogDirPartitionResult {
+        partition_index,
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+    };
+    let results =
+        request.dirs.into_iter().flat_map(|dir| dir.topics).map(|topic| AlterReplicaLogDirTopicResult {
+            topic_name: topic.name,
+            partitions: topic.partitions.into_iter().map(failed).collect(),
+        });
+    Verdict::Refused(AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() })
 }

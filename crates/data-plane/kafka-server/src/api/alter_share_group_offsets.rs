@@ -5,21 +5,33 @@ use std::sync::Arc;
 
 use common::{Offset, PartitionId, Topic};
 use coordinator::share_records::SharedTopic;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
-        alter_share_group_offsets::{
-            AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
-            AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
-        },
+use kafka_wire::messages::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
+    alter_share_group_offsets::{
+        AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+        AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
     },
 };
 use shares::OWNER_TIMEOUT;
 
-use super::shared::{RequestContext, request_items::run_concurrently};
+use super::{prelude::*, shared::request_items::run_concurrently};
 
-pub(super) async fn handle(
+impl Api for AlterShareGroupOffsetsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Read)]),
+        "Read on the group and the topics",
+    );
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: AlterShareGroupOffsetsRequest,
 ) -> AlterShareGroupOffsetsResponse {
@@ -123,4 +135,31 @@ async fn reset(
         .await;
     audited.finish(result.err().unwrap_or_default());
     result
+}
+
+fn authorize(
+    mut request: AlterShareGroupOffsetsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<AlterShareGroupOffsetsRequest> {
+    if !guard.group(Operation::Read, &request.group_id) {
+        return Verdict::Refused(AlterShareGroupOffsetsResponse {
+            error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+            ..Default::default()
+        });
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Read, &topic.topic_name));
+    request.topics = allowed;
+    let partition = |partition_index| AlterShareGroupOffsetsResponsePartition {
+        partition_index,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..Default::default()
+    };
+    let refused = denied.into_iter().map(|topic| AlterShareGroupOffsetsResponseTopic {
+        topic_name: topic.topic_name,
+        partitions: topic.partitions.into_iter().map(|it| partition(it.partition_index)).collect(),
+        ..Default::default()
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.responses.extend(refused)))
 }

@@ -3,24 +3,27 @@
 //! Clients send a salted hash of the password. The keys are derived from it here, so that the hash
 //! does not reach the controllers.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use access::{
     limits::{SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN},
     scram::{ScramCredential, ScramMechanism},
 };
-use common::MetadataVersion;
+use common::{CollectTree, MetadataVersion};
 use http_api::users::SetCredentialRequest;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
-        alter_user_scram_credentials::{AlterUserScramCredentialsResult, ScramCredentialUpsertion},
-    },
+use kafka_wire::messages::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    alter_user_scram_credentials::{AlterUserScramCredentialsResult, ScramCredentialUpsertion},
 };
 use metadata_client::api;
 
-use super::shared::{METADATA_WAIT, Refusal, RequestContext, error_fields, request_items::duplicate_item};
+use super::{
+    prelude::*,
+    shared::{METADATA_WAIT, Refusal, error_fields, request_items::duplicate_item},
+};
 use crate::errors;
 
 /// A change to one password.
@@ -38,7 +41,19 @@ impl Change {
     }
 }
 
-pub(super) async fn handle(
+impl Api for AlterUserScramCredentialsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
@@ -122,6 +137,25 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<ScramCredential, R
 
 fn unacceptable(message: String) -> Refusal {
     Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message)
+}
+
+fn authorize(
+    request: AlterUserScramCredentialsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<AlterUserScramCredentialsRequest> {
+    if guard.may_change_access() {
+        return allowed(request);
+    }
+    let deleted = request.deletions.into_iter().map(|deletion| deletion.name);
+    let users: BTreeSet<String> =
+        deleted.chain(request.upsertions.into_iter().map(|upsertion| upsertion.name)).collect_tree();
+    let refused = |user| AlterUserScramCredentialsResult {
+        user,
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ..Default::default()
+    };
+    let results = users.into_iter().map(refused).collect();
+    Verdict::Refused(AlterUserScramCredentialsResponse { results, ..Default::default() })
 }
 
 #[cfg(test)]

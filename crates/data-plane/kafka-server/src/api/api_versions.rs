@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use kafka_wire::{
-    ApiKey, ErrorCode,
+    ApiKey,
     messages::{
         ApiVersionsRequest, ApiVersionsResponse,
         api_versions::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey},
@@ -20,15 +20,27 @@ use kafka_wire::{
 };
 use metadata_core::command::{FEATURE_LEVEL_INITIAL, FEATURE_LEVEL_MAX};
 
-use super::shared::{
-    RequestContext,
-    features::{self, FEATURE},
+use super::{
+    prelude::*,
+    shared::features::{self, FEATURE},
 };
 
 /// First version that contains the name and version of the client software.
 const SOFTWARE_SINCE: i16 = 3;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: ApiVersionsRequest) -> ApiVersionsResponse {
+impl Api for ApiVersionsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Nothing, "none");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Prompt;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let settings = &context.server.settings;
     if let Err(error_code) =
         check(&request, context.version(), (&settings.cluster_id.0, settings.broker_id.0))
@@ -78,7 +90,7 @@ fn check(request: &ApiVersionsRequest, version: i16, own: (&str, i32)) -> Result
 
 /// Returns the response to an unsupported version. If it listed other APIs, franz-go would not ask
 /// again, and would miss the features.
-pub(super) fn unsupported() -> ApiVersionsResponse {
+pub(crate) fn unsupported() -> ApiVersionsResponse {
     let mut api_keys = supported_versions().api_keys;
     api_keys.retain(|api| api.api_key == ApiKey::ApiVersions as i16);
     ApiVersionsResponse {
@@ -119,6 +131,10 @@ fn is_software_name(name: &str) -> bool {
     first.is_ascii_alphanumeric()
         && last.is_ascii_alphanumeric()
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.')
+}
+
+fn authorize(request: ApiVersionsRequest, _: &Guard<'_>) -> Verdict<ApiVersionsRequest> {
+    allowed(request)
 }
 
 #[cfg(test)]

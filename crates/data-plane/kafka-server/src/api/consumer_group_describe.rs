@@ -7,19 +7,16 @@ use std::sync::Arc;
 use coordinator::api::{
     ConsumerGroupDescribe, ConsumerGroupDescription, ConsumerMemberDescription, TopicPartitions as Partitions,
 };
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
-        consumer_group_describe::{Assignment, DescribedGroup, Member, TopicPartitions},
-    },
+use kafka_wire::messages::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+    consumer_group_describe::{Assignment, DescribedGroup, Member, TopicPartitions},
 };
 
-use super::shared::{
-    RequestContext,
-    operations::{self, if_requested},
+use super::{
+    prelude::*,
+    shared::operations::{self, if_requested},
 };
-use crate::errors;
+use crate::{cost::repeats::distinct, errors};
 
 /// First version that returns the protocol of a member.
 const MEMBER_TYPE_SINCE: i16 = 1;
@@ -27,7 +24,20 @@ const MEMBER_TYPE_SINCE: i16 = 1;
 /// Member type in older versions.
 const UNKNOWN_MEMBER_TYPE: i8 = -1;
 
-pub(super) async fn handle(
+impl Api for ConsumerGroupDescribeRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Group(Operation::Describe), "Describe on the group and its topics");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
@@ -94,4 +104,47 @@ fn assignment(context: &RequestContext, topics: Vec<Partitions>) -> Assignment {
         Some(TopicPartitions { topic_id: topic.topic_id.0, topic_name: name, partitions: topic.partitions })
     };
     Assignment { topic_partitions: topics.into_iter().filter_map(named).collect() }
+}
+
+fn authorize(
+    mut request: ConsumerGroupDescribeRequest,
+    guard: &Guard<'_>,
+) -> Verdict<ConsumerGroupDescribeRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.group_ids.into_iter().partition(|id| guard.group(Operation::Describe, id));
+    request.group_ids = allowed;
+    let refused = |group_id| DescribedGroup {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        group_id,
+        ..DescribedGroup::default()
+    };
+    let refused: Vec<_> = denied.into_iter().map(refused).collect();
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            for group in &mut response.groups {
+                let is_visible = group.members.iter().all(|member| {
+                    let assigned = member.assignment.topic_partitions.iter();
+                    let assigned = assigned.chain(&member.target_assignment.topic_partitions);
+                    let mut names =
+                        assigned.map(|topic| &topic.topic_name).chain(&member.subscribed_topic_names);
+                    names.all(|name| guard.sees_topic(name))
+                });
+                if !is_visible {
+                    *group = DescribedGroup {
+                        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                        group_id: std::mem::take(&mut group.group_id),
+                        ..DescribedGroup::default()
+                    };
+                    continue;
+                }
+                guard.limit(&mut group.authorized_operations, ResourceType::Group, &group.group_id);
+            }
+            response.groups.extend(refused);
+        }),
+    )
+}
+
+fn merge_repeats(request: &mut ConsumerGroupDescribeRequest) {
+    distinct(&mut request.group_ids);
 }

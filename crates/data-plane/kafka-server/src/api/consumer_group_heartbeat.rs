@@ -5,20 +5,16 @@
 
 use std::sync::Arc;
 
-use access::ResourceType;
 use common::TopicId;
 use coordinator::api::{ConsumerGroupHeartbeat, MemberUpdate, TopicFilter, TopicPartitions};
 use coordinator_runtime::CoordinatorError;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
-        consumer_group_heartbeat::{Assignment, RequestTopicPartitions, ResponseTopicPartitions},
-    },
+use kafka_wire::messages::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+    consumer_group_heartbeat::{Assignment, RequestTopicPartitions, ResponseTopicPartitions},
 };
 use uuid::Uuid;
 
-use super::shared::{RequestContext, groups::NAME_BYTES_MAX};
+use super::{prelude::*, shared::groups::NAME_BYTES_MAX};
 use crate::errors;
 
 /// First version in which members choose their own ids (KIP-1082).
@@ -27,7 +23,21 @@ const OWN_MEMBER_ID_SINCE: i16 = 1;
 /// Maximum total length of the subscribed topic names in bytes. They become part of a record.
 const SUBSCRIPTION_BYTES_MAX: usize = 1 << 20;
 
-pub(super) async fn handle(
+impl Api for ConsumerGroupHeartbeatRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Describe)]),
+        "Read on the group, Describe on the topics; a pattern matches only topics with Describe",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
@@ -114,4 +124,26 @@ fn respond(update: MemberUpdate) -> ConsumerGroupHeartbeatResponse {
 
 fn reject(error_code: ErrorCode, error_message: Option<String>) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse { error_code, error_message, ..ConsumerGroupHeartbeatResponse::default() }
+}
+
+fn authorize(
+    request: ConsumerGroupHeartbeatRequest,
+    guard: &Guard<'_>,
+) -> Verdict<ConsumerGroupHeartbeatRequest> {
+    let refuse = |error_code, message: &str| -> Verdict<ConsumerGroupHeartbeatRequest> {
+        Verdict::Refused(ConsumerGroupHeartbeatResponse {
+            error_code,
+            error_message: Some(message.to_owned()),
+            ..Default::default()
+        })
+    };
+    if !guard.group(Operation::Read, &request.group_id) {
+        return refuse(ErrorCode::GROUP_AUTHORIZATION_FAILED, "missing Read permission on the group");
+    }
+    // The handler restricts which topics a regular expression can match.
+    let mut names = request.subscribed_topic_names.iter().flatten();
+    if !names.all(|name| guard.topic(Operation::Describe, name)) {
+        return refuse(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "missing Describe permission on the topics");
+    }
+    allowed(request)
 }

@@ -8,13 +8,28 @@ use kafka_wire::messages::{
     create_acls::{AclCreation, AclCreationResult},
 };
 
-use super::shared::{
-    Refusal, RequestContext,
-    acls::{AclFields, alter, check_enabled},
-    error_fields,
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        acls::{AclFields, alter, check_enabled},
+        error_fields,
+    },
 };
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: CreateAclsRequest) -> CreateAclsResponse {
+impl Api for CreateAclsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: CreateAclsRequest) -> CreateAclsResponse {
     let enabled = check_enabled(&context.server);
     let parse = |creation: &AclCreation| {
         enabled.clone()?;
@@ -44,4 +59,16 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: CreateAclsRequ
         results: bindings.into_iter().map(result).collect(),
         ..CreateAclsResponse::default()
     }
+}
+
+fn authorize(request: CreateAclsRequest, guard: &Guard<'_>) -> Verdict<CreateAclsRequest> {
+    if guard.may_change_access() {
+        return allowed(request);
+    }
+    let denied = || AclCreationResult {
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ..AclCreationResult::default()
+    };
+    let results = request.creations.iter().map(|_| denied()).collect();
+    Verdict::Refused(CreateAclsResponse { results, ..CreateAclsResponse::default() })
 }

@@ -5,12 +5,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::{BrokerId, TopicName, text};
 use http_api::AlterTopicRequest;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        CreatePartitionsRequest, CreatePartitionsResponse,
-        create_partitions::{CreatePartitionsAssignment, CreatePartitionsTopic, CreatePartitionsTopicResult},
-    },
+use kafka_wire::messages::{
+    CreatePartitionsRequest, CreatePartitionsResponse,
+    create_partitions::{CreatePartitionsAssignment, CreatePartitionsTopic, CreatePartitionsTopicResult},
 };
 use metadata_client::api;
 use metadata_core::Command;
@@ -18,17 +15,27 @@ use tokio::time::timeout_at;
 
 use super::{
     create_topics::decide,
+    prelude::*,
     shared::{
-        Refusal, RequestContext, error_fields,
+        Refusal, error_fields,
         request_items::{duplicate_item, find_duplicates, run_concurrently},
     },
 };
-use crate::errors;
+use crate::{cost::CALL_BYTES, errors};
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: CreatePartitionsRequest,
-) -> CreatePartitionsResponse {
+impl Api for CreatePartitionsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Topic(Operation::Alter), "Alter on the topics");
+    const COST: Cost<Self> = Cost { extra_bytes, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let results = request.topics.iter().map(async |topic| {
@@ -108,4 +115,21 @@ async fn create(
         .wait_for(|state| state.topic_by_id(info.topic_id).is_none_or(|it| is_known(it)).then_some(()));
     wait.await;
     Ok(())
+}
+
+fn authorize(mut request: CreatePartitionsRequest, guard: &Guard<'_>) -> Verdict<CreatePartitionsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Alter, &topic.name));
+    request.topics = allowed;
+    let refused = denied.into_iter().map(|topic| CreatePartitionsTopicResult {
+        name: topic.name,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..Default::default()
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.results.extend(refused)))
+}
+
+fn extra_bytes(request: &CreatePartitionsRequest) -> usize {
+    request.topics.len() * CALL_BYTES
 }

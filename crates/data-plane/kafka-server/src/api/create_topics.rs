@@ -20,23 +20,23 @@ use common::{
 };
 use coordinator_runtime::{CoordinatorTopic, CoordinatorTopicError};
 use http_api::{CreateTopicRequest, TopicInfo};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        CreateTopicsRequest, CreateTopicsResponse,
-        create_topics::{CreatableTopic, CreatableTopicConfigs, CreatableTopicResult},
-    },
+use kafka_wire::messages::{
+    CreateTopicsRequest, CreateTopicsResponse,
+    create_topics::{CreatableTopic, CreatableTopicConfigs, CreatableTopicResult},
 };
 use metadata_client::api;
 use metadata_core::{Command, CommandOutcome, Rejection, State};
 use settings::{broker_config, topic_config};
 use tokio::time::timeout_at;
 
-use super::shared::{
-    Refusal, RequestContext,
-    request_items::{duplicate_item, find_duplicates, run_in_two_steps},
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        request_items::{duplicate_item, find_duplicates, run_in_two_steps},
+    },
 };
-use crate::{Server, errors};
+use crate::{Server, cost::SETTINGS_BYTES, errors};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct NewTopic {
@@ -50,11 +50,23 @@ pub(super) struct NewTopic {
     pub(super) configs: BTreeMap<String, String>,
 }
 
+impl Api for CreateTopicsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AnyOf(&[Need::Topic(Operation::Create), Need::Cluster(Operation::Create)]),
+        "Create on the topics or the cluster",
+    );
+    const COST: Cost<Self> = Cost { extra_bytes, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
 #[expect(clippy::async_yields_async, reason = "`run_in_two_steps` awaits both futures")]
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: CreateTopicsRequest,
-) -> CreateTopicsResponse {
+async fn handle(context: Arc<RequestContext>, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     if request.validate_only {
         context.catch_up().await;
@@ -352,6 +364,39 @@ async fn create_internal_topic(
         };
         Refusal::new(code, error.to_string())
     })
+}
+
+fn authorize(mut request: CreateTopicsRequest, guard: &Guard<'_>) -> Verdict<CreateTopicsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.permissions().may_create_topic(&topic.name));
+    request.topics = allowed;
+    let refused = denied.into_iter().map(|topic| CreatableTopicResult {
+        name: topic.name,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        error_message: Some("missing Create permission on the topic or the cluster".to_owned()),
+        num_partitions: -1,
+        replication_factor: -1,
+        configs: None,
+        ..CreatableTopicResult::default()
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            for topic in response.topics.iter_mut().filter(|topic| topic.error_code.is_none()) {
+                // As in Kafka, the client can create the topic, but cannot see its settings.
+                if !guard.permissions().sees_configs(&topic.name) {
+                    topic.topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+                    (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, None);
+                }
+            }
+            response.topics.extend(refused);
+        }),
+    )
+}
+
+fn extra_bytes(request: &CreateTopicsRequest) -> usize {
+    request.topics.len() * SETTINGS_BYTES
 }
 
 #[cfg(test)]

@@ -4,20 +4,32 @@ use std::sync::Arc;
 
 use access::{AclBinding, AclFilter};
 use http_api::acls::AlterAclsRequest;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DeleteAclsRequest, DeleteAclsResponse,
-        delete_acls::{DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl},
+use kafka_wire::messages::{
+    DeleteAclsRequest, DeleteAclsResponse,
+    delete_acls::{DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl},
+};
+
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        acls::{FilterFields, alter, check_enabled},
     },
 };
 
-use super::shared::{
-    Refusal, RequestContext,
-    acls::{FilterFields, alter, check_enabled},
-};
+impl Api for DeleteAclsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: DeleteAclsRequest) -> DeleteAclsResponse {
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let enabled = check_enabled(&context.server);
     let parse = |filter: &DeleteAclsFilter| {
         enabled.clone()?;
@@ -82,4 +94,16 @@ fn matching_acl(acl: AclBinding) -> DeleteAclsMatchingAcl {
         operation: acl.operation.code(),
         permission_type: acl.permission.code(),
     }
+}
+
+fn authorize(request: DeleteAclsRequest, guard: &Guard<'_>) -> Verdict<DeleteAclsRequest> {
+    if guard.may_change_access() {
+        return allowed(request);
+    }
+    let denied = || DeleteAclsFilterResult {
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ..Default::default()
+    };
+    let filter_results = request.filters.iter().map(|_| denied()).collect();
+    Verdict::Refused(DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() })
 }

@@ -6,19 +6,25 @@
 use std::sync::Arc;
 
 use coordinator::api::DeleteGroup;
-use kafka_wire::{
-    ErrorCode,
-    messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups::DeletableGroupResult},
-};
+use kafka_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups::DeletableGroupResult};
 use shares::OWNER_TIMEOUT;
 
-use super::shared::RequestContext;
-use crate::errors;
+use super::prelude::*;
+use crate::{cost::repeats::distinct, errors};
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DeleteGroupsRequest,
-) -> DeleteGroupsResponse {
+impl Api for DeleteGroupsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Delete), "Delete on the groups");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
         let audited = context.audit(format_args!("group {group_id}"));
@@ -57,4 +63,21 @@ async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result
     shares.check_no_pending_letters(group_id, &group.topics, deadline).await?;
     let deleted = shares.delete_share_states(group_id, &group.topics, deadline).await;
     deleted.map_err(|code| (code, "the state of the group's partitions was not deleted; retry".to_owned()))
+}
+
+fn authorize(mut request: DeleteGroupsRequest, guard: &Guard<'_>) -> Verdict<DeleteGroupsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.groups_names.into_iter().partition(|id| guard.group(Operation::Delete, id));
+    request.groups_names = allowed;
+    let refused = |group_id| DeletableGroupResult {
+        group_id,
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        error_message: Some("missing Delete permission on the group".to_owned()),
+    };
+    let refused: Vec<_> = denied.into_iter().map(refused).collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.results.extend(refused)))
+}
+
+fn merge_repeats(request: &mut DeleteGroupsRequest) {
+    distinct(&mut request.groups_names);
 }

@@ -8,12 +8,9 @@ use std::{
 };
 
 use common::{Offset, topic_name::INTERNAL_TOPICS};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DeleteRecordsRequest, DeleteRecordsResponse,
-        delete_records::{DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
-    },
+use kafka_wire::messages::{
+    DeleteRecordsRequest, DeleteRecordsResponse,
+    delete_records::{DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
 };
 use replica_manager::{Partition, PartitionError, PartitionEvent, TopicRef};
 use runtime::blocking;
@@ -22,15 +19,25 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::shared::{RequestContext, request_items::run_concurrently};
+use super::{prelude::*, shared::request_items::run_concurrently};
+use crate::cost::repeats::merge;
 
 /// How often to check the followers if no event triggers a check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DeleteRecordsRequest,
-) -> DeleteRecordsResponse {
+impl Api for DeleteRecordsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Topic(Operation::Delete), "Delete on the topics");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let confirmed = confirm_metadata(&context).await;
     let mut deletions = Vec::new();
@@ -111,5 +118,34 @@ async fn delete(
         }
         let next = deadline.min(Instant::now() + CHECK_INTERVAL);
         let _ = timeout_at(next, news.notified()).await;
+    }
+}
+
+fn authorize(mut request: DeleteRecordsRequest, guard: &Guard<'_>) -> Verdict<DeleteRecordsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Delete, &topic.name));
+    request.topics = allowed;
+    let partition = |partition_index| DeleteRecordsPartitionResult {
+        partition_index,
+        low_watermark: -1,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+    };
+    let refused = denied.into_iter().map(|topic| DeleteRecordsTopicResult {
+        name: topic.name,
+        partitions: topic.partitions.into_iter().map(|it| partition(it.partition_index)).collect(),
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.topics.extend(refused)))
+}
+
+/// As in Kafka, the last offset of a partition applies.
+fn merge_repeats(request: &mut DeleteRecordsRequest) {
+    merge(
+        &mut request.topics,
+        |it| it.name.clone(),
+        |first, other| first.partitions.extend(other.partitions),
+    );
+    for topic in &mut request.topics {
+        merge(&mut topic.partitions, |it| it.partition_index, |first, other| *first = other);
     }
 }

@@ -4,18 +4,30 @@
 use std::{slice, sync::Arc};
 
 use coordinator::share_records::SharedTopic;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
-        delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
-    },
+use kafka_wire::messages::{
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
+    delete_share_group_offsets::DeleteShareGroupOffsetsResponseTopic,
 };
 use shares::OWNER_TIMEOUT;
 
-use super::shared::{RequestContext, request_items::run_concurrently};
+use super::{prelude::*, shared::request_items::run_concurrently};
 
-pub(super) async fn handle(
+impl Api for DeleteShareGroupOffsetsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Delete), Need::Topic(Operation::Read)]),
+        "Delete on the group, Read on the topics",
+    );
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DeleteShareGroupOffsetsRequest,
 ) -> DeleteShareGroupOffsetsResponse {
@@ -81,4 +93,26 @@ pub(super) async fn handle(
         responses,
         ..DeleteShareGroupOffsetsResponse::default()
     }
+}
+
+fn authorize(
+    mut request: DeleteShareGroupOffsetsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DeleteShareGroupOffsetsRequest> {
+    if !guard.group(Operation::Delete, &request.group_id) {
+        return Verdict::Refused(DeleteShareGroupOffsetsResponse {
+            error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+            ..Default::default()
+        });
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Read, &topic.topic_name));
+    request.topics = allowed;
+    let refused = denied.into_iter().map(|topic| DeleteShareGroupOffsetsResponseTopic {
+        topic_name: topic.topic_name,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..Default::default()
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.responses.extend(refused)))
 }

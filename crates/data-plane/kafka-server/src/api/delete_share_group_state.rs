@@ -10,9 +10,25 @@ use kafka_wire::messages::{
 };
 use share::StateKey;
 
-use super::shared::{RequestContext, request_items::run_concurrently, share_states::flatten};
+use super::{
+    prelude::*,
+    shared::{request_items::run_concurrently, share_states::flatten},
+};
 
-pub(super) async fn handle(
+impl Api for DeleteShareGroupStateRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::ClusterAction), "ClusterAction on the cluster");
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::Dispatcher;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DeleteShareGroupStateRequest,
 ) -> DeleteShareGroupStateResponse {
@@ -33,4 +49,20 @@ pub(super) async fn handle(
         results.push(DeleteStateResult { topic_id, partitions });
     }
     DeleteShareGroupStateResponse { results }
+}
+
+fn authorize(
+    request: DeleteShareGroupStateRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DeleteShareGroupStateRequest> {
+    if guard.cluster(Operation::ClusterAction) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let refuse = |partition| PartitionResult { partition, error_code, ..Default::default() };
+    let topics = request.topics.iter().map(|topic| DeleteStateResult {
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.iter().map(|data| refuse(data.partition)).collect(),
+    });
+    Verdict::Refused(DeleteShareGroupStateResponse { results: topics.collect() })
 }

@@ -4,30 +4,42 @@
 use std::{sync::Arc, time::Duration};
 
 use common::Topic;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DeleteTopicsRequest, DeleteTopicsResponse,
-        delete_topics::{DeletableTopicResult, DeleteTopicState},
-    },
+use kafka_wire::messages::{
+    DeleteTopicsRequest, DeleteTopicsResponse,
+    delete_topics::{DeletableTopicResult, DeleteTopicState},
 };
 use metadata_client::api;
 use replica_manager::TopicRef;
 use tokio::time::{error::Elapsed, timeout_at};
 
-use super::shared::{
-    Refusal, RequestContext, error_fields,
-    request_items::{duplicate_item, find_duplicates, run_in_batches},
+use super::{
+    prelude::*,
+    shared::{
+        Refusal, error_fields,
+        request_items::{duplicate_item, find_duplicates, run_in_batches},
+    },
 };
 use crate::errors;
 
 /// First version that can identify topics by id.
 const TOPIC_IDS_SINCE: i16 = 6;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DeleteTopicsRequest,
-) -> DeleteTopicsResponse {
+impl Api for DeleteTopicsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AnyOf(&[Need::Topic(Operation::Delete), Need::Cluster(Operation::Delete)]),
+        "Delete on the topics or the cluster",
+    );
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let deadline = context.arrived + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let requested = if context.version() >= TOPIC_IDS_SINCE {
         request.topics
@@ -85,4 +97,48 @@ async fn delete(context: &RequestContext, topic: &Topic) -> Result<(), Refusal> 
 fn timed_out(_: Elapsed) -> Result<(), Refusal> {
     let message = "timed out waiting for the brokers to apply the deletion";
     Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message))
+}
+
+fn authorize(mut request: DeleteTopicsRequest, guard: &Guard<'_>) -> Verdict<DeleteTopicsRequest> {
+    let mut refused = Vec::new();
+    let mut is_allowed = |topic: &DeleteTopicState| {
+        let found = match &topic.name {
+            Some(name) => Some(name.clone()),
+            None => guard.topic_name(topic.topic_id),
+        };
+        let Some(name) = found else {
+            // The topic could appear before the handler looks it up.
+            refused.push(DeletableTopicResult {
+                name: None,
+                topic_id: topic.topic_id,
+                error_code: ErrorCode::UNKNOWN_TOPIC_ID,
+                error_message: None,
+            });
+            return false;
+        };
+        if guard.permissions().may_delete_topic(&name) {
+            return true;
+        }
+        let is_visible = guard.sees_topic(&name);
+        let is_missing = is_visible && guard.state().topic(&name).is_none();
+        refused.push(DeletableTopicResult {
+            name: (is_visible || topic.name.is_some()).then_some(name),
+            topic_id: topic.topic_id,
+            error_code: if is_missing {
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            } else {
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            },
+            ..DeletableTopicResult::default()
+        });
+        false
+    };
+    if guard.version() < TOPIC_IDS_SINCE {
+        request.topic_names.retain(|name| {
+            is_allowed(&DeleteTopicState { name: Some(name.clone()), ..DeleteTopicState::default() })
+        });
+    } else {
+        request.topics.retain(is_allowed);
+    }
+    Verdict::Allowed(request, Box::new(|response, _| response.responses.extend(refused)))
 }

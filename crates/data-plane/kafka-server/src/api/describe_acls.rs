@@ -3,21 +3,35 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use access::{AclBinding, ResourceType};
+use access::AclBinding;
 use kafka_wire::messages::{
     DescribeAclsRequest, DescribeAclsResponse,
     describe_acls::{AclDescription, DescribeAclsResource},
 };
 
-use super::shared::{
-    Refusal, RequestContext,
-    acls::{FilterFields, check_enabled},
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        acls::{FilterFields, check_enabled},
+    },
 };
+use crate::cost::LISTED_BYTES;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DescribeAclsRequest,
-) -> DescribeAclsResponse {
+impl Api for DescribeAclsRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::Describe), "Describe on the cluster");
+    const COST: Cost<Self> = Cost { state_bytes, ..Cost::READS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DescribeAclsRequest) -> DescribeAclsResponse {
     match find(&context, &request) {
         Ok(acls) => DescribeAclsResponse { resources: group(acls), ..DescribeAclsResponse::default() },
         Err(refusal) => DescribeAclsResponse {
@@ -69,4 +83,16 @@ fn group(acls: Vec<AclBinding>) -> Vec<DescribeAclsResource> {
         }
     };
     resources.into_iter().map(resource).collect()
+}
+
+fn authorize(request: DescribeAclsRequest, guard: &Guard<'_>) -> Verdict<DescribeAclsRequest> {
+    if guard.cluster(Operation::Describe) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(DescribeAclsResponse { error_code, ..Default::default() })
+}
+
+fn state_bytes(_: &DescribeAclsRequest, context: &RequestContext) -> usize {
+    LISTED_BYTES * context.server.image.read(|state| state.access().acls().len())
 }

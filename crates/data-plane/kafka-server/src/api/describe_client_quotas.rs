@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use access::quota::{QuotaEntity, QuotaFilter, QuotaLimits, QuotaTarget, TargetFilter};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeClientQuotasRequest, DescribeClientQuotasResponse,
-        describe_client_quotas::{ComponentData, EntityData, EntryData, ValueData},
-    },
+use kafka_wire::messages::{
+    DescribeClientQuotasRequest, DescribeClientQuotasResponse,
+    describe_client_quotas::{ComponentData, EntityData, EntryData, ValueData},
 };
 
-use super::shared::{
-    Refusal, RequestContext,
-    quota_entities::{CLIENT_ID, IP, USER, named_target},
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        quota_entities::{CLIENT_ID, IP, USER, named_target},
+    },
 };
 
 /// The values of `MatchType`.
@@ -22,7 +22,20 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-pub(super) async fn handle(
+impl Api for DescribeClientQuotasRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::DescribeConfigs), "DescribeConfigs on the cluster");
+    const COST: Cost<Self> = Cost::LISTING;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
@@ -100,6 +113,17 @@ fn entry(entity: &QuotaEntity, limits: &QuotaLimits) -> EntryData {
     let values =
         limits.iter().map(|(key, value)| ValueData { key: key.name().to_owned(), value: value.get().into() });
     EntryData { entity: targets.into_iter().filter_map(part).collect(), values: values.collect() }
+}
+
+fn authorize(
+    request: DescribeClientQuotasRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DescribeClientQuotasRequest> {
+    if guard.cluster(Operation::DescribeConfigs) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(DescribeClientQuotasResponse { error_code, ..Default::default() })
 }
 
 #[cfg(test)]

@@ -3,25 +3,36 @@
 
 use std::sync::Arc;
 
+use access::binding::CLUSTER_NAME;
 use common::BrokerStatus;
-use kafka_wire::{
-    ErrorCode,
-    messages::{DescribeClusterRequest, DescribeClusterResponse, describe_cluster::DescribeClusterBroker},
+use kafka_wire::messages::{
+    DescribeClusterRequest, DescribeClusterResponse, describe_cluster::DescribeClusterBroker,
 };
 
-use super::shared::{
-    RequestContext,
-    operations::{self, if_requested},
-    topics::{choose_controller, wait_for_brokers},
+use super::{
+    prelude::*,
+    shared::{
+        operations::{self, if_requested},
+        topics::{choose_controller, wait_for_brokers},
+    },
 };
 
 /// `EndpointType` of brokers. Type 2 stands for controllers, which do not support Kafka's protocol.
 const BROKERS: i8 = 1;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DescribeClusterRequest,
-) -> DescribeClusterResponse {
+impl Api for DescribeClusterRequest {
+    const PERMISSION: Permission = Permission::new(Need::Nothing, "none");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DescribeClusterRequest) -> DescribeClusterResponse {
     let settings = &context.server.settings;
     if request.endpoint_type != BROKERS {
         return DescribeClusterResponse {
@@ -63,4 +74,13 @@ pub(super) async fn handle(
         ),
         ..DescribeClusterResponse::default()
     }
+}
+
+fn authorize(request: DescribeClusterRequest, _: &Guard<'_>) -> Verdict<DescribeClusterRequest> {
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            guard.limit(&mut response.cluster_authorized_operations, ResourceType::Cluster, CLUSTER_NAME);
+        }),
+    )
 }

@@ -14,14 +14,10 @@ use std::sync::Arc;
 
 use auth::authorizer::COMMON_NAME;
 use common::{Broker, ListenerName};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeConfigsRequest, DescribeConfigsResponse,
-        describe_configs::{
-            DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
-            DescribeConfigsSynonym,
-        },
+use kafka_wire::messages::{
+    DescribeConfigsRequest, DescribeConfigsResponse,
+    describe_configs::{
+        DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
     },
 };
 use metadata_cache::broker_config::ConfigSource;
@@ -31,17 +27,41 @@ use settings::{
     group_config, topic_config,
 };
 
-use super::shared::{
-    Refusal, RequestContext,
-    configs::{BROKER_LOGGER, ConfigResource, ConfigValue, INT, LIST, STRING, ValueSource, type_code},
-    group_configs,
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        configs::{
+            BROKER, BROKER_LOGGER, ConfigResource, ConfigValue, INT, LIST, STRING, ValueSource, type_code,
+        },
+        group_configs,
+    },
 };
-use crate::{KafkaSettings, Server};
+use crate::{
+    KafkaSettings, Server,
+    cost::{
+        SETTINGS_BYTES,
+        repeats::{merge, unite},
+    },
+    rights::CONFIGS_DENIED,
+};
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DescribeConfigsRequest,
-) -> DescribeConfigsResponse {
+impl Api for DescribeConfigsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Topic(Operation::DescribeConfigs),
+        "DescribeConfigs on the topic, the group or the cluster",
+    );
+    const COST: Cost<Self> = Cost { merge_repeats, extra_bytes, ..Cost::READS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let describe = |resource: &DescribeConfigsResource| {
         let described = describe(&context, resource).map(|mut configs| {
             for config in &mut configs {
@@ -213,4 +233,36 @@ fn synonym(value: ConfigValue) -> DescribeConfigsSynonym {
         value: Some(value.value),
         source: value.source.code(),
     }
+}
+
+fn authorize(mut request: DescribeConfigsRequest, guard: &Guard<'_>) -> Verdict<DescribeConfigsRequest> {
+    let mut refused = Vec::new();
+    request.resources.retain(|resource| {
+        let resource_type = resource.resource_type;
+        let name = &resource.resource_name;
+        let code = guard.refuse_configs(Operation::DescribeConfigs, resource_type, name);
+        refused.extend(code.map(|error_code| DescribeConfigsResult {
+            error_code,
+            error_message: Some(CONFIGS_DENIED.to_owned()),
+            resource_type,
+            resource_name: name.clone(),
+            configs: Vec::new(),
+        }));
+        code.is_none()
+    });
+    Verdict::Allowed(request, Box::new(|response, _| response.results.extend(refused)))
+}
+
+fn merge_repeats(request: &mut DescribeConfigsRequest) {
+    let key = |it: &DescribeConfigsResource| (it.resource_type, it.resource_name.clone());
+    merge(&mut request.resources, key, |first, other| {
+        unite(&mut first.configuration_keys, other.configuration_keys)
+    });
+}
+
+fn extra_bytes(request: &DescribeConfigsRequest) -> usize {
+    let details = 1 + usize::from(request.include_synonyms) + usize::from(request.include_documentation);
+    let unfiltered = request.resources.iter().filter(|it| it.configuration_keys.is_none());
+    let sizes = unfiltered.map(|it| if it.resource_type == BROKER { 8 } else { 1 });
+    sizes.sum::<usize>() * details * SETTINGS_BYTES
 }

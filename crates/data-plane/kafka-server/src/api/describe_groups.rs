@@ -9,27 +9,33 @@ use coordinator::{
     GroupError, GroupState, GroupType,
     api::{DescribeGroup, GroupDescription, MemberDescription},
 };
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeGroupsRequest, DescribeGroupsResponse,
-        describe_groups::{DescribedGroup, DescribedGroupMember},
-    },
+use kafka_wire::messages::{
+    DescribeGroupsRequest, DescribeGroupsResponse,
+    describe_groups::{DescribedGroup, DescribedGroupMember},
 };
 
-use super::shared::{
-    RequestContext,
-    operations::{self, if_requested},
+use super::{
+    prelude::*,
+    shared::operations::{self, if_requested},
 };
-use crate::errors;
+use crate::{cost::repeats::distinct, errors};
 
 /// First version that returns an error for a group that does not exist (KIP-1043).
 const NOT_FOUND_SINCE: i16 = 6;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DescribeGroupsRequest,
-) -> DescribeGroupsResponse {
+impl Api for DescribeGroupsRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Describe), "Describe on the group");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let operations = if_requested(request.include_authorized_operations, operations::ON_GROUP);
     let mut groups = Vec::with_capacity(request.groups.len());
     for group_id in request.groups {
@@ -89,4 +95,29 @@ fn response(group: GroupDescription) -> DescribedGroup {
         members: group.members.into_iter().map(member).collect(),
         ..DescribedGroup::default()
     }
+}
+
+fn authorize(mut request: DescribeGroupsRequest, guard: &Guard<'_>) -> Verdict<DescribeGroupsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.groups.into_iter().partition(|id| guard.group(Operation::Describe, id));
+    request.groups = allowed;
+    let refused = |group_id| DescribedGroup {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        group_id,
+        ..DescribedGroup::default()
+    };
+    let refused: Vec<_> = denied.into_iter().map(refused).collect();
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            for group in &mut response.groups {
+                guard.limit(&mut group.authorized_operations, ResourceType::Group, &group.group_id);
+            }
+            response.groups.extend(refused);
+        }),
+    )
+}
+
+fn merge_repeats(request: &mut DescribeGroupsRequest) {
+    distinct(&mut request.groups);
 }

@@ -6,16 +6,14 @@ use std::{
 };
 
 use common::{CollectTree, PartitionId};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeLogDirsRequest, DescribeLogDirsResponse,
-        describe_log_dirs::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
-    },
+use kafka_wire::messages::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse,
+    describe_log_dirs::{DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic},
 };
 use replica_manager::{directories::LogDir, disk_space::DiskSpace};
 
-use super::shared::RequestContext;
+use super::prelude::*;
+use crate::cost::{LONG_WORK_BYTES, repeats::merge_topics};
 
 /// First version that returns the size of the disk.
 const DISK_SINCE: i16 = 4;
@@ -23,10 +21,20 @@ const DISK_SINCE: i16 = 4;
 /// The partitions of each topic.
 type Topics = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DescribeLogDirsRequest,
-) -> DescribeLogDirsResponse {
+impl Api for DescribeLogDirsRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::Describe), "Describe on the cluster");
+    const COST: Cost<Self> = Cost { merge_repeats, state_bytes: |_, _| LONG_WORK_BYTES, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let requested: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| {
         let topics = topics.into_iter();
         topics.map(|topic| (topic.topic, topic.partitions.into_iter().collect_tree())).collect_tree()
@@ -97,5 +105,19 @@ fn describe(dir: &LogDir, disk: Option<DiskSpace>, topics: Topics) -> DescribeLo
         total_bytes: or_unknown(disk.map(|disk| disk.total_bytes)),
         usable_bytes: or_unknown(disk.map(|disk| disk.free_bytes)),
         ..DescribeLogDirsResult::default()
+    }
+}
+
+fn authorize(request: DescribeLogDirsRequest, guard: &Guard<'_>) -> Verdict<DescribeLogDirsRequest> {
+    if guard.cluster(Operation::Describe) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(DescribeLogDirsResponse { error_code, ..Default::default() })
+}
+
+fn merge_repeats(request: &mut DescribeLogDirsRequest) {
+    if let Some(topics) = &mut request.topics {
+        merge_topics(topics, |topic| topic.topic.clone(), |topic| &mut topic.partitions);
     }
 }

@@ -6,18 +6,28 @@
 use std::sync::Arc;
 
 use commit_log::ProducerState as LogProducerState;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeProducersRequest, DescribeProducersResponse,
-        describe_producers::{PartitionResponse, ProducerState, TopicResponse},
-    },
+use kafka_wire::messages::{
+    DescribeProducersRequest, DescribeProducersResponse,
+    describe_producers::{PartitionResponse, ProducerState, TopicResponse},
 };
 use replica_manager::TopicRef;
 
-use super::shared::RequestContext;
+use super::prelude::*;
+use crate::cost::repeats::merge_topics;
 
-pub(super) async fn handle(
+impl Api for DescribeProducersRequest {
+    const PERMISSION: Permission = Permission::new(Need::Topic(Operation::Read), "Read on the topics");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
@@ -59,4 +69,25 @@ fn active_producer(producer: LogProducerState) -> ProducerState {
         coordinator_epoch: producer.coordinator_epoch,
         current_txn_start_offset: producer.open_transaction.map_or(-1, |offset| offset.0),
     }
+}
+
+fn authorize(mut request: DescribeProducersRequest, guard: &Guard<'_>) -> Verdict<DescribeProducersRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Read, &topic.name));
+    request.topics = allowed;
+    let partition = |partition_index| PartitionResponse {
+        partition_index,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..PartitionResponse::default()
+    };
+    let refused = denied.into_iter().map(|topic| TopicResponse {
+        name: topic.name,
+        partitions: topic.partition_indexes.into_iter().map(partition).collect(),
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.topics.extend(refused)))
+}
+
+fn merge_repeats(request: &mut DescribeProducersRequest) {
+    merge_topics(&mut request.topics, |topic| topic.name.clone(), |topic| &mut topic.partition_indexes);
 }

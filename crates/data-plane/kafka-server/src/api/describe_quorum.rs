@@ -10,18 +10,15 @@ use std::sync::Arc;
 
 use common::Endpoint;
 use http_api::{BrokerInfo, RaftMember, RaftStatus};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeQuorumRequest, DescribeQuorumResponse,
-        describe_quorum::{Listener, Node, ReplicaState, ResponsePartitionData, ResponseTopicData},
-    },
+use kafka_wire::messages::{
+    DescribeQuorumRequest, DescribeQuorumResponse,
+    describe_quorum::{Listener, Node, ReplicaState, ResponsePartitionData, ResponseTopicData},
 };
 use metadata_client::{CallError, api};
 use uuid::Uuid;
 
-use super::shared::RequestContext;
-use crate::Server;
+use super::prelude::*;
+use crate::{Server, cost::repeats::merge};
 
 /// The topic name that Kafka's tools use in their requests.
 const TOPIC: &str = "__cluster_metadata";
@@ -32,10 +29,20 @@ const NODES_SINCE: i16 = 2;
 /// First version that returns the time of the last contact with each replica.
 const TIMES_SINCE: i16 = 1;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: DescribeQuorumRequest,
-) -> DescribeQuorumResponse {
+impl Api for DescribeQuorumRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::Describe), "Describe on the cluster");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::READS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let quorum = match Quorum::fetch(&context.server, context.version()).await {
         Ok(quorum) => quorum,
         Err(error) => {
@@ -169,4 +176,23 @@ fn id(number: u64) -> i32 {
 
 fn offset(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+fn authorize(request: DescribeQuorumRequest, guard: &Guard<'_>) -> Verdict<DescribeQuorumRequest> {
+    if guard.cluster(Operation::Describe) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(DescribeQuorumResponse { error_code, ..Default::default() })
+}
+
+fn merge_repeats(request: &mut DescribeQuorumRequest) {
+    merge(
+        &mut request.topics,
+        |topic| topic.topic_name.clone(),
+        |first, other| first.partitions.extend(other.partitions),
+    );
+    for topic in &mut request.topics {
+        merge(&mut topic.partitions, |partition| partition.partition_index, |_, _| {});
+    }
 }

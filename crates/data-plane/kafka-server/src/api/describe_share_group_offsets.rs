@@ -4,27 +4,45 @@
 
 use std::sync::Arc;
 
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
-        describe_share_group_offsets::{
-            DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
-            DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
-            DescribeShareGroupOffsetsResponseTopic,
-        },
+use kafka_wire::messages::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
+    describe_share_group_offsets::{
+        DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
+        DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
+        DescribeShareGroupOffsetsResponseTopic,
     },
 };
 use settings::TopicConfig;
 use share::StateKey;
 
-use super::shared::{
-    RequestContext,
-    request_items::run_concurrently,
-    share_states::{UNKNOWN_OFFSET, epoch_number, offset_number},
+use super::{
+    prelude::*,
+    shared::{
+        request_items::run_concurrently,
+        share_states::{UNKNOWN_OFFSET, epoch_number, offset_number},
+    },
+};
+use crate::cost::{
+    CALL_BYTES,
+    repeats::{merge, merge_topics, unite},
 };
 
-pub(super) async fn handle(
+impl Api for DescribeShareGroupOffsetsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Describe), Need::Topic(Operation::Describe)]),
+        "Describe on the groups and the topics",
+    );
+    const COST: Cost<Self> = Cost { item_bytes: CALL_BYTES, merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
@@ -136,5 +154,69 @@ async fn describe_topic(
         topic_name: request.topic_name,
         topic_id: topic.as_ref().map(|topic| topic.topic_id.0).unwrap_or_default(),
         partitions,
+    }
+}
+
+fn authorize(
+    mut request: DescribeShareGroupOffsetsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DescribeShareGroupOffsetsRequest> {
+    let (mut allowed, denied): (Vec<_>, Vec<_>) =
+        request.groups.into_iter().partition(|group| guard.group(Operation::Describe, &group.group_id));
+    let refused_topics: Vec<_> =
+        allowed.iter_mut().map(|group| refuse_named_topics(guard, group.topics.as_mut())).collect();
+    request.groups = allowed;
+    let refused = denied.into_iter().map(|group| DescribeShareGroupOffsetsResponseGroup {
+        group_id: group.group_id,
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ..Default::default()
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            // The groups are in the same order as in the request.
+            for (group, topics) in response.groups.iter_mut().zip(refused_topics) {
+                group.topics.retain(|topic| guard.sees_topic(&topic.topic_name));
+                group.topics.extend(topics);
+            }
+            response.groups.extend(refused);
+        }),
+    )
+}
+
+/// Removes the topics whose offsets the client may not see. Returns the errors for them. A request
+/// that names no topics is for all topics, and hidden ones are omitted from the response.
+fn refuse_named_topics(
+    guard: &Guard<'_>,
+    topics: Option<&mut Vec<DescribeShareGroupOffsetsRequestTopic>>,
+) -> Vec<DescribeShareGroupOffsetsResponseTopic> {
+    let Some(topics) = topics else { return Vec::new() };
+    let (allowed, denied): (Vec<_>, Vec<_>) = std::mem::take(topics)
+        .into_iter()
+        .partition(|topic| guard.topic(Operation::Describe, &topic.topic_name));
+    *topics = allowed;
+    let partition = |partition_index| DescribeShareGroupOffsetsResponsePartition {
+        partition_index,
+        start_offset: UNKNOWN_OFFSET,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..Default::default()
+    };
+    let refused = denied.into_iter().map(|topic| DescribeShareGroupOffsetsResponseTopic {
+        topic_name: topic.topic_name,
+        partitions: topic.partitions.into_iter().map(partition).collect(),
+        ..Default::default()
+    });
+    refused.collect()
+}
+
+fn merge_repeats(request: &mut DescribeShareGroupOffsetsRequest) {
+    merge(
+        &mut request.groups,
+        |group| group.group_id.clone(),
+        |first, other| unite(&mut first.topics, other.topics),
+    );
+    for topics in request.groups.iter_mut().filter_map(|group| group.topics.as_mut()) {
+        merge_topics(topics, |topic| topic.topic_name.clone(), |topic| &mut topic.partitions);
     }
 }

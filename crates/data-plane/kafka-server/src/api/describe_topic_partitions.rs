@@ -4,26 +4,34 @@
 use std::sync::Arc;
 
 use common::{ListenerName, Topic, TopicName};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
-        describe_topic_partitions::{
-            DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, ResponseCursor,
-        },
+use kafka_wire::messages::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+    describe_topic_partitions::{
+        DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, ResponseCursor,
+        TopicRequest,
     },
 };
 use metadata_core::State;
 
-use super::{
-    metadata,
-    shared::{RequestContext, operations},
-};
+use super::{metadata, prelude::*, shared::operations};
 
 /// Maximum number of partitions in a response, as in Kafka (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: usize = 2_000;
 
-pub(super) async fn handle(
+impl Api for DescribeTopicPartitionsRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Topic(Operation::Describe), "Describe on the topics");
+    const COST: Cost<Self> = Cost::LISTING;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
@@ -138,4 +146,47 @@ fn partition(
         last_known_elr: Some(Vec::new()),
         offline_replicas: described.offline_replicas,
     }
+}
+
+fn authorize(
+    mut request: DescribeTopicPartitionsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DescribeTopicPartitionsRequest> {
+    let mut refused = Vec::new();
+    if request.topics.is_empty() {
+        // The response's cursor must not name a hidden topic, so pass the handler an explicit
+        // list of visible topics.
+        let state = guard.state();
+        let names = state.topics().map(|topic| topic.topic_name.as_str());
+        let visible = names.filter(|name| guard.sees_topic(name));
+        request.topics = visible.map(|name| TopicRequest { name: name.to_owned() }).collect();
+    } else {
+        request.topics.retain(|topic| {
+            let is_allowed = guard.topic(Operation::Describe, &topic.name);
+            if !is_allowed {
+                refused.push(DescribeTopicPartitionsResponseTopic {
+                    error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                    name: Some(topic.name.clone()),
+                    topic_authorized_operations: operations::NOT_REQUESTED,
+                    ..Default::default()
+                });
+            }
+            is_allowed
+        });
+    }
+    if request.topics.is_empty() {
+        // Respond here, because the handler would treat an empty list as all topics.
+        let topics = refused;
+        return Verdict::Refused(DescribeTopicPartitionsResponse { topics, ..Default::default() });
+    }
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            for topic in &mut response.topics {
+                let name = topic.name.as_deref().unwrap_or_default();
+                guard.limit(&mut topic.topic_authorized_operations, ResourceType::Topic, name);
+            }
+            response.topics.extend(refused);
+        }),
+    )
 }

@@ -4,17 +4,30 @@ use std::sync::Arc;
 
 use coordinator::transactions::{DescribeTransaction, TransactionDescription};
 use futures_util::future::join_all;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeTransactionsRequest, DescribeTransactionsResponse,
-        describe_transactions::{TopicData, TransactionState},
-    },
+use kafka_wire::messages::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse,
+    describe_transactions::{TopicData, TransactionState},
 };
 
-use super::shared::RequestContext;
+use super::prelude::*;
+use crate::cost::{CALL_BYTES, repeats::distinct};
 
-pub(super) async fn handle(
+impl Api for DescribeTransactionsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::TransactionalId(Operation::Describe),
+        "Describe on the transactional ids; topics without Describe are omitted",
+    );
+    const COST: Cost<Self> = Cost { item_bytes: CALL_BYTES / 2, merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
@@ -47,4 +60,32 @@ fn state(transactional_id: String, description: TransactionDescription) -> Trans
         producer_epoch: description.producer.epoch,
         topics: topics.collect(),
     }
+}
+
+fn authorize(
+    mut request: DescribeTransactionsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DescribeTransactionsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.transactional_ids.into_iter().partition(|id| guard.transactional_id(Operation::Describe, id));
+    request.transactional_ids = allowed;
+    let refused = |transactional_id| TransactionState {
+        error_code: ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        transactional_id,
+        ..TransactionState::default()
+    };
+    let refused: Vec<_> = denied.into_iter().map(refused).collect();
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            for state in &mut response.transaction_states {
+                state.topics.retain(|topic| guard.sees_topic(&topic.topic));
+            }
+            response.transaction_states.extend(refused);
+        }),
+    )
+}
+
+fn merge_repeats(request: &mut DescribeTransactionsRequest) {
+    distinct(&mut request.transactional_ids);
 }

@@ -5,20 +5,33 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use access::scram::ScramCredential;
 use common::{CollectTree, PrincipalName};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-        describe_user_scram_credentials::{CredentialInfo, DescribeUserScramCredentialsResult},
+use kafka_wire::messages::{
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    describe_user_scram_credentials::{CredentialInfo, DescribeUserScramCredentialsResult},
+};
+
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        request_items::{duplicate_item, find_duplicates},
     },
 };
 
-use super::shared::{
-    Refusal, RequestContext,
-    request_items::{duplicate_item, find_duplicates},
-};
+impl Api for DescribeUserScramCredentialsRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::Describe), "Describe on the cluster");
+    const COST: Cost<Self> = Cost::LISTING;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
 
-pub(super) async fn handle(
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
@@ -73,4 +86,15 @@ fn refused(user: String, refusal: Refusal) -> DescribeUserScramCredentialsResult
         error_message: Some(refusal.message),
         credential_infos: Vec::new(),
     }
+}
+
+fn authorize(
+    request: DescribeUserScramCredentialsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<DescribeUserScramCredentialsRequest> {
+    if guard.cluster(Operation::Describe) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(DescribeUserScramCredentialsResponse { error_code, ..Default::default() })
 }

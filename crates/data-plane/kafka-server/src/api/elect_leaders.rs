@@ -10,18 +10,15 @@ use std::{
 
 use common::{CollectTree, Partition, PartitionId, Topic, TopicId, TopicName};
 use http_api::elections::{self, PartitionRef};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ElectLeadersRequest, ElectLeadersResponse,
-        elect_leaders::{PartitionResult, ReplicaElectionResult, TopicPartitions},
-    },
+use kafka_wire::messages::{
+    ElectLeadersRequest, ElectLeadersResponse,
+    elect_leaders::{PartitionResult, ReplicaElectionResult, TopicPartitions},
 };
 use metadata_client::api;
 use metadata_core::outcome::Election;
 
-use super::shared::{METADATA_WAIT, RequestContext};
-use crate::errors;
+use super::{prelude::*, shared::METADATA_WAIT};
+use crate::{cost::repeats::merge_topics, errors};
 
 /// `ElectionType` of unclean elections, which may lose records.
 const UNCLEAN: i8 = 1;
@@ -32,10 +29,19 @@ const ERROR_SINCE: i16 = 1;
 /// Results by topic.
 type ElectionResults = BTreeMap<String, Vec<PartitionResult>>;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: ElectLeadersRequest,
-) -> ElectLeadersResponse {
+impl Api for ElectLeadersRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let unclean = request.election_type == UNCLEAN;
     let (error_code, results) = match request.topic_partitions {
         Some(topics) => elect_named(&context, topics, unclean).await,
@@ -155,4 +161,36 @@ fn error_code(election: Election, unclean: bool) -> ErrorCode {
 
 fn result(partition_id: i32, error_code: ErrorCode, message: Option<String>) -> PartitionResult {
     PartitionResult { partition_id, error_code, error_message: message }
+}
+
+fn authorize(request: ElectLeadersRequest, guard: &Guard<'_>) -> Verdict<ElectLeadersRequest> {
+    if guard.cluster(Operation::Alter) {
+        return allowed(request);
+    }
+    let failed = |partition_id: i32| PartitionResult {
+        partition_id,
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ..PartitionResult::default()
+    };
+    let topics = request.topic_partitions.unwrap_or_default().into_iter();
+    let results = topics.map(|topic| ReplicaElectionResult {
+        topic: topic.topic,
+        partition_result: topic.partitions.into_iter().map(failed).collect(),
+    });
+    Verdict::Refused(ElectLeadersResponse {
+        // Version 0 has only per-partition error codes.
+        error_code: if guard.version() == 0 {
+            ErrorCode::NONE
+        } else {
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+        },
+        replica_election_results: results.collect(),
+        ..ElectLeadersResponse::default()
+    })
+}
+
+fn merge_repeats(request: &mut ElectLeadersRequest) {
+    if let Some(topics) = &mut request.topic_partitions {
+        merge_topics(topics, |it| it.topic.clone(), |it| &mut it.partitions);
+    }
 }

@@ -30,7 +30,7 @@ use access::{Allowed, operations::Read, quota::QuotaKey};
 use bytes::Bytes;
 use common::{BrokerEpoch, BrokerId, CollectTree, ListenerName, Offset, TopicId};
 use kafka_wire::{
-    ErrorCode, Records,
+    Records,
     messages::{
         FetchRequest, FetchResponse,
         fetch::{
@@ -55,13 +55,15 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::shared::{
-    RequestContext,
-    fields::{isolation, known_epoch},
-    topics::{Node, needs_new_leader},
+use super::{
+    prelude::*,
+    shared::{
+        fields::{isolation, known_epoch},
+        topics::{Node, needs_new_leader},
+    },
 };
 use crate::{
-    cost::{Bounded, LONG_WORK_BYTES},
+    cost::LONG_WORK_BYTES,
     fetch_sessions::{FetchContext, ReadConditions},
     memory::UNRESERVED_BYTES,
     rights::NamedTopic,
@@ -100,7 +102,19 @@ fn wait_of(request: &FetchRequest, is_shortened: bool) -> Duration {
     wait.min(if is_shortened && is_default { SHORTENED_WAIT } else { WAIT_MAX })
 }
 
-pub(super) async fn handle(context: RequestContext, mut request: FetchRequest) -> RequestOutcome {
+impl Api for FetchRequest {
+    const PERMISSION: Permission = Permission::new(Need::Topic(Operation::Read), "Read on the topics");
+    const COST: Cost<Self> = Cost { item_bytes: 256, merge_repeats, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Prompt;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        // The functions that access records need the result of `check_topics`.
+        body.run_fetch(|_, _| None, handle)
+    }
+}
+
+async fn handle(context: RequestContext, mut request: FetchRequest) -> RequestOutcome {
     let server = Arc::clone(&context.server);
     match server.followers.identify(&request, context.client.name.as_deref()).await {
         Ok(None) => {}
@@ -156,7 +170,10 @@ fn open_stream(
 /// Returns the memory for processing these partitions. A small request can stand for all partitions
 /// of a large session.
 fn cost_of(topics: &[FetchTopic]) -> usize {
-    topics.iter().map(|it| (1 + it.partitions.len()) * FetchRequest::ITEM_BYTES + 2 * it.topic.len()).sum()
+    topics
+        .iter()
+        .map(|it| (1 + it.partitions.len()) * FetchRequest::COST.item_bytes + 2 * it.topic.len())
+        .sum()
 }
 
 /// `None` without a session with the controllers: a partition can then fail without an event.
@@ -184,7 +201,7 @@ async fn read_and_respond(fetch: Fetch, mut request: FetchRequest, session: Fetc
         let (topic, topic_id) = (topic.topic.clone(), topic.topic_id);
         response.responses.push(FetchableTopicResponse { topic, topic_id, partitions });
     }
-    session.finish(&fetch.context.server.fetch_sessions, &request, &mut response, Instant::now());
+    fetch.context.server.fetch_sessions.finish(session, &request, &mut response, Instant::now());
     if fetch.context.version() >= LEADERS_SINCE {
         fetch.add_leaders(&mut response);
     }
@@ -591,6 +608,20 @@ impl FetchedPartition {
             }
         };
         self.data
+    }
+}
+
+/// Topics are not merged, because clients repeat them to set the order of partitions.
+fn merge_repeats(request: &mut FetchRequest) {
+    if let [topic] = request.topics.as_slice()
+        && topic.partitions.is_sorted_by(|first, second| first.partition < second.partition)
+    {
+        return;
+    }
+    let mut seen: BTreeMap<_, BTreeSet<i32>> = BTreeMap::new();
+    for topic in &mut request.topics {
+        let seen = seen.entry((topic.topic_id, topic.topic.as_str())).or_default();
+        topic.partitions.retain(|it| seen.insert(it.partition));
     }
 }
 

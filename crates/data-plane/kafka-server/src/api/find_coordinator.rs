@@ -6,12 +6,9 @@
 use std::sync::Arc;
 
 use coordinator_runtime::CoordinatorTopic;
-use kafka_wire::{
-    ErrorCode,
-    messages::{FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator::Coordinator},
-};
+use kafka_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator::Coordinator};
 
-use super::shared::{RequestContext, topics::Node};
+use super::{prelude::*, shared::topics::Node};
 
 /// First version that can contain several ids.
 const SEVERAL_SINCE: i16 = 4;
@@ -22,10 +19,25 @@ const GROUP: i8 = 0;
 /// `CoordinatorType` of transactions.
 const TRANSACTION: i8 = 1;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: FindCoordinatorRequest,
-) -> FindCoordinatorResponse {
+/// `CoordinatorType` of share group state, which only brokers use.
+const SHARE_STATE: i8 = 2;
+
+impl Api for FindCoordinatorRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Group(Operation::Describe),
+        "Describe on the group or transactional id; for share states, ClusterAction on the cluster",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let topic = match request.key_type {
         GROUP => Ok(context.server.groups.topic()),
         TRANSACTION => Ok(context.server.transactions.topic()),
@@ -77,4 +89,34 @@ fn find(
             Coordinator { key, node_id: -1, port: -1, error_code, error_message, ..Coordinator::default() }
         }
     }
+}
+
+fn authorize(mut request: FindCoordinatorRequest, guard: &Guard<'_>) -> Verdict<FindCoordinatorRequest> {
+    let key_type = request.key_type;
+    let error_code = match key_type {
+        TRANSACTION => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        SHARE_STATE => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        _ => ErrorCode::GROUP_AUTHORIZATION_FAILED,
+    };
+    let is_allowed = |key: &String| match key_type {
+        TRANSACTION => guard.transactional_id(Operation::Describe, key),
+        SHARE_STATE => guard.cluster(Operation::ClusterAction),
+        _ => guard.group(Operation::Describe, key),
+    };
+    if guard.version() < SEVERAL_SINCE {
+        if is_allowed(&request.key) {
+            return allowed(request);
+        }
+        return Verdict::Refused(FindCoordinatorResponse {
+            error_code,
+            node_id: -1,
+            port: -1,
+            ..Default::default()
+        });
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) = request.coordinator_keys.into_iter().partition(is_allowed);
+    request.coordinator_keys = allowed;
+    let refused = |key| Coordinator { key, node_id: -1, port: -1, error_code, ..Coordinator::default() };
+    let refused: Vec<_> = denied.into_iter().map(refused).collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.coordinators.extend(refused)))
 }

@@ -8,15 +8,23 @@ use std::sync::Arc;
 
 use coordinator::api::Heartbeat;
 use coordinator_runtime::CoordinatorError;
-use kafka_wire::{
-    ErrorCode,
-    messages::{HeartbeatRequest, HeartbeatResponse},
-};
+use kafka_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
-use super::shared::RequestContext;
+use super::prelude::*;
 use crate::errors;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: HeartbeatRequest) -> HeartbeatResponse {
+impl Api for HeartbeatRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Read), "Read on the group");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: HeartbeatRequest) -> HeartbeatResponse {
     let heartbeat = Heartbeat {
         group_id: request.group_id.as_str().into(),
         member_id: request.member_id.into(),
@@ -29,4 +37,12 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: HeartbeatReque
         Err(error) => errors::from_coordinator_error(error),
     };
     HeartbeatResponse { error_code, ..HeartbeatResponse::default() }
+}
+
+fn authorize(request: HeartbeatRequest, guard: &Guard<'_>) -> Verdict<HeartbeatRequest> {
+    if guard.group(Operation::Read, &request.group_id) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+    Verdict::Refused(HeartbeatResponse { error_code, ..Default::default() })
 }

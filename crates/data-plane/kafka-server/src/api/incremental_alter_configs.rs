@@ -5,26 +5,42 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use common::CollectTree;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-        incremental_alter_configs::{AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig},
-    },
+use kafka_wire::messages::{
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    incremental_alter_configs::{AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig},
 };
 use settings::{Configs, Setting};
 
-use super::shared::{
-    Refusal, RequestContext,
-    configs::{BROKER_LOGGER, missing_value},
-    error_fields,
-    request_items::{duplicate_item, find_duplicates},
+use super::{
+    prelude::*,
+    shared::{
+        Refusal,
+        configs::{BROKER_LOGGER, missing_value},
+        error_fields,
+        request_items::{duplicate_item, find_duplicates},
+    },
 };
+use crate::rights::CONFIGS_DENIED;
 
 /// `AlterConfigOp.OpType` that resets a setting to its default.
 const DELETE: i8 = 1;
 
-pub(super) async fn handle(
+impl Api for IncrementalAlterConfigsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Topic(Operation::AlterConfigs),
+        "AlterConfigs on the topic, the group or the cluster",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
@@ -109,6 +125,25 @@ fn apply(configs: &mut Configs, setting: &Setting, change: &AlterableConfig) -> 
     list.retain(|word| kept.contains(word));
     configs.insert(name.to_owned(), list.join(","));
     Ok(())
+}
+
+fn authorize(
+    mut request: IncrementalAlterConfigsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<IncrementalAlterConfigsRequest> {
+    let mut refused = Vec::new();
+    request.resources.retain(|resource| {
+        let configs = resource.configs.iter().map(|config| (config.name.as_str(), config.value.as_deref()));
+        let code = guard.refuse_config_change(resource.resource_type, &resource.resource_name, configs);
+        refused.extend(code.map(|error_code| AlterConfigsResourceResponse {
+            error_code,
+            error_message: Some(CONFIGS_DENIED.to_owned()),
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.clone(),
+        }));
+        code.is_none()
+    });
+    Verdict::Allowed(request, Box::new(|response, _| response.responses.extend(refused)))
 }
 
 #[cfg(test)]

@@ -10,18 +10,27 @@ use coordinator::{
     ProducerId,
     transactions::{DescribeTransaction, InitProducerId, ProducerIdentity, TransactionStatus},
 };
-use kafka_wire::{
-    ErrorCode,
-    messages::{InitProducerIdRequest, InitProducerIdResponse},
-};
+use kafka_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 
-use super::shared::RequestContext;
+use super::prelude::*;
 use crate::errors;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: InitProducerIdRequest,
-) -> InitProducerIdResponse {
+impl Api for InitProducerIdRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::TransactionalId(Operation::Write),
+        "Write on the transactional id; without one, Write on any topic or IdempotentWrite on the cluster",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: InitProducerIdRequest) -> InitProducerIdResponse {
     let failed = |error_code| InitProducerIdResponse {
         error_code,
         producer_id: -1,
@@ -89,5 +98,26 @@ async fn is_audited_abort(context: &RequestContext, transactional_id: &str) -> R
         Ok(transaction) => Ok(transaction.status == TransactionStatus::Ongoing),
         Err(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => Ok(false),
         Err(code) => Err(code),
+    }
+}
+
+fn authorize(request: InitProducerIdRequest, guard: &Guard<'_>) -> Verdict<InitProducerIdRequest> {
+    let error_code = match &request.transactional_id {
+        Some(id) => {
+            let is_allowed = guard.transactional_id(Operation::Write, id);
+            (!is_allowed).then_some(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        }
+        None => {
+            (!guard.permissions().may_write_anywhere()).then_some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+        }
+    };
+    match error_code {
+        None => allowed(request),
+        Some(error_code) => Verdict::Refused(InitProducerIdResponse {
+            error_code,
+            producer_id: -1,
+            producer_epoch: -1,
+            ..Default::default()
+        }),
     }
 }

@@ -16,13 +16,28 @@ use kafka_wire::messages::{
 };
 use share::{InitializeState, StateKey};
 
-use super::shared::{
-    RequestContext,
-    request_items::run_concurrently,
-    share_states::{flatten, known_offset},
+use super::{
+    prelude::*,
+    shared::{
+        request_items::run_concurrently,
+        share_states::{flatten, known_offset},
+    },
 };
 
-pub(super) async fn handle(
+impl Api for InitializeShareGroupStateRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::ClusterAction), "ClusterAction on the cluster");
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::Dispatcher;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
@@ -59,4 +74,20 @@ pub(super) async fn handle(
         results.push(InitializeStateResult { topic_id, partitions });
     }
     InitializeShareGroupStateResponse { results }
+}
+
+fn authorize(
+    request: InitializeShareGroupStateRequest,
+    guard: &Guard<'_>,
+) -> Verdict<InitializeShareGroupStateRequest> {
+    if guard.cluster(Operation::ClusterAction) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let refuse = |partition| PartitionResult { partition, error_code, ..Default::default() };
+    let topics = request.topics.iter().map(|topic| InitializeStateResult {
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.iter().map(|data| refuse(data.partition)).collect(),
+    });
+    Verdict::Refused(InitializeShareGroupStateResponse { results: topics.collect() })
 }

@@ -6,15 +6,12 @@
 use std::sync::Arc;
 
 use coordinator::api::{JoinGroup, JoinedGeneration, JoinedMember, Protocol};
-use kafka_wire::{
-    ErrorCode,
-    messages::{JoinGroupRequest, JoinGroupResponse, join_group::JoinGroupResponseMember},
-};
+use kafka_wire::messages::{JoinGroupRequest, JoinGroupResponse, join_group::JoinGroupResponseMember};
 use uuid::Uuid;
 
-use super::shared::{
-    RequestContext,
-    groups::{NAME_BYTES_MAX, copy_from_request},
+use super::{
+    prelude::*,
+    shared::groups::{NAME_BYTES_MAX, copy_from_request},
 };
 use crate::errors;
 
@@ -38,7 +35,18 @@ const METADATA_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of protocols per member. Typical clients have only a few.
 const PROTOCOLS_MAX: usize = 1_000;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: JoinGroupRequest) -> JoinGroupResponse {
+impl Api for JoinGroupRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Read), "Read on the group");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::WithGroup;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: JoinGroupRequest) -> JoinGroupResponse {
     let version = context.version();
     let reject = |error_code, member_id| JoinGroupResponse {
         error_code,
@@ -108,4 +116,12 @@ fn response(joined: JoinedGeneration) -> JoinGroupResponse {
         members: joined.members.into_iter().map(member).collect(),
         ..JoinGroupResponse::default()
     }
+}
+
+fn authorize(request: JoinGroupRequest, guard: &Guard<'_>) -> Verdict<JoinGroupRequest> {
+    if guard.group(Operation::Read, &request.group_id) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+    Verdict::Refused(JoinGroupResponse { error_code, ..Default::default() })
 }

@@ -6,21 +6,30 @@ use coordinator::{
     GroupError,
     api::{LeaveGroup, LeaveResult, LeavingMember},
 };
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        LeaveGroupRequest, LeaveGroupResponse,
-        leave_group::{MemberIdentity, MemberResponse},
-    },
+use kafka_wire::messages::{
+    LeaveGroupRequest, LeaveGroupResponse,
+    leave_group::{MemberIdentity, MemberResponse},
 };
 
-use super::shared::RequestContext;
+use super::prelude::*;
 use crate::errors;
 
 /// First version that can name several members, and can identify static members by instance id.
 const SEVERAL_SINCE: i16 = 3;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: LeaveGroupRequest) -> LeaveGroupResponse {
+impl Api for LeaveGroupRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Read), "Read on the group");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let several = context.version() >= SEVERAL_SINCE;
     let identity = |member: MemberIdentity| LeavingMember {
         member_id: member.member_id.into(),
@@ -61,4 +70,12 @@ fn response(left: LeaveResult) -> MemberResponse {
 
 fn code(left: &LeaveResult) -> ErrorCode {
     left.result.as_ref().map_or_else(errors::from_group_error, |()| ErrorCode::NONE)
+}
+
+fn authorize(request: LeaveGroupRequest, guard: &Guard<'_>) -> Verdict<LeaveGroupRequest> {
+    if guard.group(Operation::Read, &request.group_id) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+    Verdict::Refused(LeaveGroupResponse { error_code, ..Default::default() })
 }

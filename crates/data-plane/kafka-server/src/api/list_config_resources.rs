@@ -8,16 +8,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use common::CollectTree;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ListConfigResourcesRequest, ListConfigResourcesResponse, list_config_resources::ConfigResource,
-    },
+use kafka_wire::messages::{
+    ListConfigResourcesRequest, ListConfigResourcesResponse, list_config_resources::ConfigResource,
 };
 
-use super::shared::{
-    RequestContext,
-    configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC},
+use super::{
+    prelude::*,
+    shared::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC},
 };
 
 /// The resource types that this broker supports.
@@ -26,7 +23,20 @@ const EXISTING_TYPES: [i8; 4] = [TOPIC, BROKER, BROKER_LOGGER, GROUP];
 /// First version that contains the requested types.
 const TYPES_SINCE: i16 = 1;
 
-pub(super) async fn handle(
+impl Api for ListConfigResourcesRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::DescribeConfigs), "DescribeConfigs on the cluster");
+    const COST: Cost<Self> = Cost::LISTING;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
@@ -58,4 +68,12 @@ pub(super) async fn handle(
         }
     });
     response
+}
+
+fn authorize(request: ListConfigResourcesRequest, guard: &Guard<'_>) -> Verdict<ListConfigResourcesRequest> {
+    if guard.cluster(Operation::DescribeConfigs) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(ListConfigResourcesResponse { error_code, ..Default::default() })
 }

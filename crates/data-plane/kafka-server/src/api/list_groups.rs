@@ -7,10 +7,28 @@ use common::pool::Class;
 use coordinator::{GroupState, GroupType, api};
 use kafka_wire::messages::{ListGroupsRequest, ListGroupsResponse, list_groups::ListedGroup};
 
-use super::shared::RequestContext;
-use crate::errors;
+use super::prelude::*;
+use crate::{
+    cost::{LONG_WORK_BYTES, repeats::merge},
+    errors,
+};
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: ListGroupsRequest) -> ListGroupsResponse {
+impl Api for ListGroupsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Listing(&Need::AnyOf(&[Need::Cluster(Operation::Describe), Need::Group(Operation::Describe)])),
+        "Describe on the cluster or the groups",
+    );
+    const COST: Cost<Self> = Cost { merge_repeats, state_bytes: |_, _| LONG_WORK_BYTES, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: ListGroupsRequest) -> ListGroupsResponse {
     let states: Vec<_> = request.states_filter.iter().filter_map(|name| GroupState::parse(name)).collect();
     let types: Vec<_> = request.types_filter.iter().filter_map(|name| GroupType::parse(name)).collect();
     // If all names in a filter are unknown, no group matches. Return early, because the resulting
@@ -39,5 +57,20 @@ fn listed_group(group: api::ListedGroup) -> ListedGroup {
         protocol_type: group.protocol_type,
         group_state: group.state.as_str().to_owned(),
         group_type: group.group_type.as_str().to_owned(),
+    }
+}
+
+fn authorize(request: ListGroupsRequest, _: &Guard<'_>) -> Verdict<ListGroupsRequest> {
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            response.groups.retain(|group| guard.permissions().sees_group(&group.group_id))
+        }),
+    )
+}
+
+fn merge_repeats(request: &mut ListGroupsRequest) {
+    for filter in [&mut request.states_filter, &mut request.types_filter] {
+        merge(filter, |name| name.to_ascii_lowercase(), |_, _| {});
     }
 }

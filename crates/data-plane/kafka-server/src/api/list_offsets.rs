@@ -17,12 +17,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ListOffsetsRequest, ListOffsetsResponse,
-        list_offsets::{ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
-    },
+use kafka_wire::messages::{
+    ListOffsetsRequest, ListOffsetsResponse,
+    list_offsets::{ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
 };
 use replica::Isolation;
 use replica_manager::{
@@ -31,11 +28,14 @@ use replica_manager::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::{
-    RequestContext,
-    fields::{isolation, known_epoch},
-    request_items::find_duplicates,
+use super::{
+    prelude::*,
+    shared::{
+        fields::{isolation, known_epoch},
+        request_items::find_duplicates,
+    },
 };
+use crate::cost::repeats::merge;
 
 /// Before this version, a leader that does not know the latest offset returns LEADER_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE_SINCE: i16 = 5;
@@ -47,7 +47,19 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// First version whose response contains the leader epoch.
 const LEADER_EPOCH_SINCE: i16 = 4;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: ListOffsetsRequest) -> ListOffsetsResponse {
+impl Api for ListOffsetsRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Topic(Operation::Describe), "Describe on the topics");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::SMALL_ITEMS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let of_this_replica = request.replica_id == THIS_REPLICA;
     let isolation = (!of_this_replica).then(|| isolation(request.isolation_level));
     let timeout = u64::try_from(request.timeout_ms).ok().filter(|timeout_ms| *timeout_ms > 0);
@@ -148,4 +160,32 @@ fn partition_response(partition_index: i32, found: Option<FoundOffset>) -> ListO
         leader_epoch: found.and_then(|found| found.leader_epoch).map_or(-1, |epoch| epoch.0),
         ..ListOffsetsPartitionResponse::default()
     }
+}
+
+fn authorize(mut request: ListOffsetsRequest, guard: &Guard<'_>) -> Verdict<ListOffsetsRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Describe, &topic.name));
+    request.topics = allowed;
+    let partition = |partition_index| ListOffsetsPartitionResponse {
+        partition_index,
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        timestamp: -1,
+        offset: -1,
+        ..Default::default()
+    };
+    let refused = denied.into_iter().map(|topic| ListOffsetsTopicResponse {
+        name: topic.name,
+        partitions: topic.partitions.into_iter().map(|it| partition(it.partition_index)).collect(),
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.topics.extend(refused)))
+}
+
+/// The handler then refuses the partitions that a topic repeats.
+fn merge_repeats(request: &mut ListOffsetsRequest) {
+    merge(
+        &mut request.topics,
+        |it| it.name.clone(),
+        |first, other| first.partitions.extend(other.partitions),
+    );
 }

@@ -11,9 +11,23 @@ use kafka_wire::messages::{
     list_partition_reassignments::{OngoingPartitionReassignment, OngoingTopicReassignment},
 };
 
-use super::shared::RequestContext;
+use super::prelude::*;
+use crate::cost::repeats::merge_topics;
 
-pub(super) async fn handle(
+impl Api for ListPartitionReassignmentsRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::Describe), "Describe on the cluster");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
@@ -52,4 +66,21 @@ fn ongoing(partition: &Partition) -> Option<OngoingPartitionReassignment> {
         adding_replicas: ids(&moving.adding),
         removing_replicas: ids(&moving.removing),
     })
+}
+
+fn authorize(
+    request: ListPartitionReassignmentsRequest,
+    guard: &Guard<'_>,
+) -> Verdict<ListPartitionReassignmentsRequest> {
+    if guard.cluster(Operation::Describe) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(ListPartitionReassignmentsResponse { error_code, ..Default::default() })
+}
+
+fn merge_repeats(request: &mut ListPartitionReassignmentsRequest) {
+    if let Some(topics) = &mut request.topics {
+        merge_topics(topics, |topic| topic.name.clone(), |topic| &mut topic.partition_indexes);
+    }
 }

@@ -3,20 +3,20 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use access::ResourceType;
-use common::CollectTree;
-use common::pool::Class;
+use common::{CollectTree, pool::Class};
 use coordinator::{
     ProducerId, compile_regular_expression,
     transactions::{ListTransactions, ListedTransaction, TransactionStatus},
 };
-use kafka_wire::{
-    ErrorCode,
-    messages::{ListTransactionsRequest, ListTransactionsResponse, list_transactions::TransactionState},
+use kafka_wire::messages::{
+    ListTransactionsRequest, ListTransactionsResponse, list_transactions::TransactionState,
 };
 
-use super::shared::RequestContext;
-use crate::errors;
+use super::prelude::*;
+use crate::{
+    cost::{LONG_WORK_BYTES, repeats::distinct},
+    errors,
+};
 
 /// Kafka transaction states that this broker never uses. They are still valid in a filter.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
@@ -25,10 +25,22 @@ const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 /// applies longer filters itself.
 const COORDINATOR_FILTERS_MAX: usize = 100;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: ListTransactionsRequest,
-) -> ListTransactionsResponse {
+impl Api for ListTransactionsRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Listing(&Need::TransactionalId(Operation::Describe)),
+        "Describe on the transactional ids; others are omitted",
+    );
+    const COST: Cost<Self> = Cost { merge_repeats, state_bytes: |_, _| LONG_WORK_BYTES, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let statuses: Vec<_> =
         request.state_filters.iter().filter_map(|name| TransactionStatus::parse(name)).collect();
     let matches_none = statuses.is_empty() && !request.state_filters.is_empty();
@@ -85,4 +97,19 @@ fn state(listed: ListedTransaction) -> TransactionState {
         producer_id: listed.producer_id.0,
         transaction_state: listed.status.as_str().to_owned(),
     }
+}
+
+fn authorize(request: ListTransactionsRequest, _: &Guard<'_>) -> Verdict<ListTransactionsRequest> {
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            response.transaction_states.retain(|state| {
+                guard.permissions().sees(ResourceType::TransactionalId, &state.transactional_id)
+            });
+        }),
+    )
+}
+
+fn merge_repeats(request: &mut ListTransactionsRequest) {
+    distinct(&mut request.state_filters);
 }

@@ -13,30 +13,33 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use access::binding::CLUSTER_NAME;
 use common::{BrokerStatus, CollectTree, ListenerName, Partition, Topic, TopicName};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        MetadataRequest, MetadataResponse,
-        metadata::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic},
+use kafka_wire::messages::{
+    MetadataRequest, MetadataResponse,
+    metadata::{
+        MetadataRequestTopic, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
     },
 };
 use metadata_core::State;
 use replica_manager::TopicRef;
 use settings::broker_config;
-use shares::dead_letter_configs;
+use shares::reserved_topic_configs;
 use uuid::Uuid;
 
 use super::{
     create_topics::{self, NewTopic},
+    prelude::*,
     shared::{
-        RequestContext,
         operations::{self, if_requested},
         request_items::run_concurrently,
         topics::{Node, choose_controller, is_listed, wait_for_brokers},
     },
 };
-use crate::Server;
+use crate::{
+    Server,
+    cost::{LISTED_BYTES, repeats::merge},
+};
 
 /// How long a client waits for a topic that is created automatically.
 const AUTO_CREATE_WAIT: Duration = Duration::from_secs(5);
@@ -53,7 +56,21 @@ const LISTENER_ERROR_SINCE: i16 = 6;
 /// First version in which a client can disable automatic creation.
 const ALLOW_AUTO_CREATE_SINCE: i16 = 4;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: MetadataRequest) -> MetadataResponse {
+impl Api for MetadataRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Topic(Operation::Describe),
+        "Describe on the topics; to create missing topics, also Create",
+    );
+    const COST: Cost<Self> = Cost { merge_repeats, state_bytes, ..Cost::READS };
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: MetadataRequest) -> MetadataResponse {
     let requested = match request.topics {
         None => None,
         // Before version 1, an empty list stands for all topics.
@@ -155,13 +172,12 @@ async fn create_missing(context: &RequestContext, names: BTreeSet<&str>) {
     let server = &context.server;
     let is_missing = |name: &TopicName| server.image.read(|state| state.topic(name.as_str()).is_none());
     let missing = names.into_iter().filter_map(|name| TopicName::new(name).ok()).filter(is_missing);
-    let creations = missing.filter(|name| !name.is_internal()).map(|name| async move {
-        // A consumer of dead letters may subscribe before the first one is written. An empty prefix
-        // would match all topics.
-        let has_prefix =
-            !server.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX).is_empty();
-        let configs =
-            dead_letter_configs(name.as_str(), &server.config).filter(|_| has_prefix).unwrap_or_default();
+    // A topic can have been deleted since the permission check.
+    let may_create =
+        |name: &TopicName| !name.is_internal() && context.permissions().may_create_topic(name.as_str());
+    let creations = missing.filter(may_create).map(|name| async move {
+        // A consumer may subscribe before the brokers have created a topic with a reserved name.
+        let configs = reserved_topic_configs(name.as_str(), &server.config).unwrap_or_default();
         let new_topic = NewTopic { name: name.as_str().to_owned(), configs, ..NewTopic::default() };
         match create_topics::create(context, &new_topic).await {
             Ok(_) => {}
@@ -237,4 +253,86 @@ fn unknown_topic(topic_ref: TopicRef<'_>, name: &str, topic_id: Uuid) -> Metadat
         topic_authorized_operations: operations::NOT_REQUESTED,
         ..MetadataResponseTopic::default()
     }
+}
+
+fn authorize(mut request: MetadataRequest, guard: &Guard<'_>) -> Verdict<MetadataRequest> {
+    let mut refused = Vec::new();
+    let may_create = (guard.version() < ALLOW_AUTO_CREATE_SINCE || request.allow_auto_topic_creation)
+        && guard.context.server.config.get(broker_config::AUTO_CREATE_TOPICS_ENABLE);
+    if let Some(topics) = &mut request.topics {
+        topics.retain(|topic| {
+            let error = refuse(guard, topic, may_create);
+            let is_allowed = error.is_none();
+            refused.extend(error);
+            is_allowed
+        });
+    }
+    // In version 0, an empty list means all topics.
+    let has_only_refused = !refused.is_empty() && request.topics.as_ref().is_some_and(Vec::is_empty);
+    Verdict::Allowed(
+        request,
+        Box::new(move |response, guard| {
+            if has_only_refused {
+                response.topics.clear();
+            }
+            response.topics.retain(|topic| {
+                let name = topic.name.as_deref().unwrap_or_default();
+                !topic.error_code.is_none() || guard.sees_topic(name)
+            });
+            for topic in &mut response.topics {
+                let name = topic.name.as_deref().unwrap_or_default();
+                guard.limit(&mut topic.topic_authorized_operations, ResourceType::Topic, name);
+            }
+            guard.limit(&mut response.cluster_authorized_operations, ResourceType::Cluster, CLUSTER_NAME);
+            response.topics.extend(refused);
+        }),
+    )
+}
+
+/// Returns the error for a topic that the client may not see, or may not create.
+fn refuse(
+    guard: &Guard<'_>,
+    topic: &MetadataRequestTopic,
+    may_create: bool,
+) -> Option<MetadataResponseTopic> {
+    let by_id = guard.topic_name(topic.topic_id);
+    let is_by_id = !topic.topic_id.is_nil();
+    // An unknown id gets its own error from the handler.
+    let name = if is_by_id { by_id.as_deref()? } else { topic.name.as_deref()? };
+    let is_allowed = guard.topic(Operation::Describe, name)
+        && (is_by_id
+            || !may_create
+            || guard.state().topic(name).is_some()
+            || guard.permissions().may_create_topic(name));
+    (!is_allowed).then(|| MetadataResponseTopic {
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        // The response to a lookup by id must not reveal the name, and vice versa.
+        name: topic.name.clone(),
+        topic_id: topic.topic_id,
+        topic_authorized_operations: operations::NOT_REQUESTED,
+        ..MetadataResponseTopic::default()
+    })
+}
+
+fn merge_repeats(request: &mut MetadataRequest) {
+    // The name is ignored if the topic has an id.
+    let key = |it: &MetadataRequestTopic| (it.topic_id, it.name.clone().filter(|_| it.topic_id.is_nil()));
+    if let Some(topics) = &mut request.topics {
+        merge(topics, key, |_, _| {});
+    }
+}
+
+fn state_bytes(request: &MetadataRequest, context: &RequestContext) -> usize {
+    let partitions: usize = context.server.image.read(|state| {
+        let find = |it: &MetadataRequestTopic| {
+            TopicRef::new(!it.topic_id.is_nil(), it.name.as_deref().unwrap_or_default(), it.topic_id)
+                .find(state)
+        };
+        // In version 0, an empty list requests all topics.
+        match request.topics.as_ref().filter(|topics| !topics.is_empty() || context.version() > 0) {
+            Some(topics) => topics.iter().filter_map(find).map(|topic| topic.partitions.len()).sum(),
+            None => state.topics().map(|topic| topic.partitions.len()).sum(),
+        }
+    });
+    LISTED_BYTES * partitions
 }

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use access::{Operation, operations::Read};
+use access::operations::Read;
 use common::{Offset, Topic};
 use coordinator::{
     GroupError,
@@ -18,20 +18,17 @@ use coordinator::{
 };
 use coordinator_runtime::{CoordinatorError, PendingReply};
 use futures_util::FutureExt;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        OffsetCommitRequest, OffsetCommitResponse,
-        offset_commit::{
-            OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponsePartition,
-            OffsetCommitResponseTopic,
-        },
+use kafka_wire::messages::{
+    OffsetCommitRequest, OffsetCommitResponse,
+    offset_commit::{
+        OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponsePartition,
+        OffsetCommitResponseTopic,
     },
 };
 use replica_manager::TopicRef;
 use tokio::time::timeout_at;
 
-use super::shared::RequestContext;
+use super::prelude::*;
 use crate::{
     errors,
     writer::{PendingOutcome, RequestOutcome},
@@ -46,12 +43,22 @@ const TOPIC_IDS_SINCE: i16 = 10;
 /// Last version in which a client sets the retention time of its offsets.
 const RETENTION_UNTIL: i16 = 4;
 
-pub(super) async fn start(context: RequestContext, request: OffsetCommitRequest) -> PendingOutcome {
-    let group_id = request.group_id.clone();
-    if !context.permissions().group(Operation::Read, &group_id) {
-        let response = refuse(request, ErrorCode::GROUP_AUTHORIZATION_FAILED);
-        return std::future::ready(context.respond(response)).boxed();
+impl Api for OffsetCommitRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Read)]),
+        "Read on the group and the topics",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_pipelined(refusal, start)
     }
+}
+
+async fn start(context: RequestContext, request: OffsetCommitRequest) -> PendingOutcome {
+    let group_id = request.group_id.clone();
     let is_member = request.generation_id_or_member_epoch >= 0;
     let (commit, topics) = prepare(&context, request);
     if !is_member && commit.is_some() {
@@ -67,9 +74,9 @@ pub(super) async fn start(context: RequestContext, request: OffsetCommitRequest)
     async move { finish(&context, submitted, topics).await }.boxed()
 }
 
-fn refuse(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse {
-    let topics = request.topics.into_iter().map(|topic| OffsetCommitResponseTopic {
-        name: topic.name,
+fn refuse(request: &OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse {
+    let topics = request.topics.iter().map(|topic| OffsetCommitResponseTopic {
+        name: topic.name.clone(),
         topic_id: topic.topic_id,
         partitions: topic.partitions.iter().map(|it| partition_response(it.partition_index, code)).collect(),
     });
@@ -200,4 +207,10 @@ fn fill_in(
 
 fn partition_response(partition_index: i32, error_code: ErrorCode) -> OffsetCommitResponsePartition {
     OffsetCommitResponsePartition { partition_index, error_code }
+}
+
+/// The handler checks the topics with [`RequestContext::check_topics`].
+fn refusal(request: &OffsetCommitRequest, guard: &Guard<'_>) -> Option<OffsetCommitResponse> {
+    let is_allowed = guard.group(Operation::Read, &request.group_id);
+    (!is_allowed).then(|| refuse(request, ErrorCode::GROUP_AUTHORIZATION_FAILED))
 }

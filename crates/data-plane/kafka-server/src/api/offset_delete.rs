@@ -5,24 +5,33 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use common::{CollectTree, TopicName};
 use coordinator::api::{CommittedTopic, OffsetDelete, OffsetFetchTopic};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        OffsetDeleteRequest, OffsetDeleteResponse,
-        offset_delete::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic},
-    },
+use kafka_wire::messages::{
+    OffsetDeleteRequest, OffsetDeleteResponse,
+    offset_delete::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic},
 };
 
-use super::shared::RequestContext;
+use super::prelude::*;
 use crate::errors;
 
 /// Partition results by topic.
 type PartitionResults = BTreeMap<String, Vec<OffsetDeleteResponsePartition>>;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: OffsetDeleteRequest,
-) -> OffsetDeleteResponse {
+impl Api for OffsetDeleteRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Delete), Need::Topic(Operation::Read)]),
+        "Delete on the group, Read on the topics",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let mut results = PartitionResults::new();
     let mut topics = Vec::new();
     for topic in request.topics {
@@ -81,4 +90,29 @@ fn add_results(results: &mut PartitionResults, topic: CommittedTopic) {
 
 fn partition(partition_index: i32, error_code: ErrorCode) -> OffsetDeleteResponsePartition {
     OffsetDeleteResponsePartition { partition_index, error_code }
+}
+
+fn authorize(mut request: OffsetDeleteRequest, guard: &Guard<'_>) -> Verdict<OffsetDeleteRequest> {
+    if !guard.group(Operation::Delete, &request.group_id) {
+        return Verdict::Refused(OffsetDeleteResponse {
+            error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+            ..OffsetDeleteResponse::default()
+        });
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Read, &topic.name));
+    request.topics = allowed;
+    let refused = denied.into_iter().map(|topic| OffsetDeleteResponseTopic {
+        name: topic.name,
+        partitions: topic
+            .partitions
+            .into_iter()
+            .map(|partition| OffsetDeleteResponsePartition {
+                partition_index: partition.partition_index,
+                error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            })
+            .collect(),
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.topics.extend(refused)))
 }

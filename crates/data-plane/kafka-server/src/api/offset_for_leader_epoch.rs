@@ -3,19 +3,32 @@
 
 use std::sync::Arc;
 
+use access::binding::CLUSTER_NAME;
 use common::LeaderEpoch;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-        offset_for_leader_epoch::{EpochEndOffset, OffsetForLeaderPartition, OffsetForLeaderTopicResult},
-    },
+use kafka_wire::messages::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    offset_for_leader_epoch::{EpochEndOffset, OffsetForLeaderPartition, OffsetForLeaderTopicResult},
 };
 use replica_manager::TopicRef;
 
-use super::shared::{RequestContext, fields::known_epoch};
+use super::{prelude::*, shared::fields::known_epoch};
 
-pub(super) async fn handle(
+impl Api for OffsetForLeaderEpochRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AnyOf(&[Need::Topic(Operation::Describe), Need::Cluster(Operation::ClusterAction)]),
+        "Describe on the topics, or ClusterAction on the cluster",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
@@ -40,4 +53,33 @@ pub(super) async fn handle(
         topic: topic.topic,
     });
     OffsetForLeaderEpochResponse { topics: topics.collect(), ..OffsetForLeaderEpochResponse::default() }
+}
+
+fn authorize(
+    mut request: OffsetForLeaderEpochRequest,
+    guard: &Guard<'_>,
+) -> Verdict<OffsetForLeaderEpochRequest> {
+    // Most clients lack this permission and do not need it, so its absence is not reported as a
+    // denial.
+    if guard
+        .permissions()
+        .with_gate(|gate| gate.sees(Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME))
+    {
+        return allowed(request);
+    }
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.topics.into_iter().partition(|topic| guard.topic(Operation::Describe, &topic.topic));
+    request.topics = allowed;
+    let partition = |partition| EpochEndOffset {
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        partition,
+        leader_epoch: -1,
+        end_offset: -1,
+    };
+    let refused = denied.into_iter().map(|topic| OffsetForLeaderTopicResult {
+        topic: topic.topic,
+        partitions: topic.partitions.into_iter().map(|it| partition(it.partition)).collect(),
+    });
+    let refused: Vec<_> = refused.collect();
+    Verdict::Allowed(request, Box::new(|response, _| response.topics.extend(refused)))
 }

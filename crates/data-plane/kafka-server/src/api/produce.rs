@@ -18,24 +18,20 @@
 
 mod new_partitions;
 mod schemas;
+mod target;
 mod transactional;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use self::transactional::BeginResult;
 use access::{Allowed, operations::Write, quota::QuotaKey};
-use auth::quotas::BROKER_CLIENT_IDS;
 use bytes::Bytes;
 use commit_log::{RejectedBatch, TransactionGuard, detach_batch};
 use futures_util::FutureExt;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ProduceRequest, ProduceResponse,
-        produce::{
-            BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
-            PartitionProduceResponse, TopicProduceResponse,
-        },
+use kafka_wire::messages::{
+    ProduceRequest, ProduceResponse,
+    produce::{
+        BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
+        PartitionProduceResponse, TopicProduceResponse,
     },
 };
 use record_batch::{BatchHeader, Compression, InvalidBatch, ProducerId};
@@ -50,12 +46,16 @@ use runtime::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::{
-    RequestContext,
-    topics::{Node, needs_new_leader},
+use self::{
+    target::{AllowedTopic, AppendError, find_partition},
+    transactional::BeginResult,
+};
+use super::{
+    prelude::*,
+    shared::topics::{Node, needs_new_leader},
 };
 use crate::{
-    rights::{NamedTopic, check_write_permission},
+    rights::NamedTopic,
     writer::{PendingOutcome, RequestOutcome},
 };
 
@@ -76,7 +76,22 @@ struct PendingPartition {
     ack: PendingAck,
 }
 
-pub(super) async fn start(mut context: RequestContext, request: ProduceRequest) -> PendingOutcome {
+impl Api for ProduceRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Topic(Operation::Write),
+        "Write on the topics; with a transactional id, also Write on it",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Prompt;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        // The functions that access records need the result of `check_topics`.
+        body.run_pipelined(|_, _| None, start)
+    }
+}
+
+async fn start(mut context: RequestContext, request: ProduceRequest) -> PendingOutcome {
     context.charge(QuotaKey::ProducerByteRate, context.body_bytes as f64);
     let acks = match request.acks {
         0 => Some(Acks::None),
@@ -206,27 +221,7 @@ async fn finish(
     context.respond(response)
 }
 
-/// A topic to which the client may write.
-type AllowedTopic<'a> = Allowed<Write, NamedTopic<'a>>;
-
 type AppendResult = (PartitionProduceResponse, Option<(Arc<Partition>, PendingAck)>);
-
-/// The reason why a batch was not appended.
-type AppendError = (ErrorCode, Option<PartitionError>);
-
-/// Returns a partition that this broker leads and to which clients can write.
-async fn find_partition(
-    context: &RequestContext,
-    topic: TopicRef<'_>,
-    index: i32,
-) -> Result<Arc<Partition>, AppendError> {
-    let partition =
-        context.server.partitions.leader_partition(topic, index).await.map_err(|code| (code, None))?;
-    if partition.name().topic.is_internal() {
-        return Err((ErrorCode::INVALID_TOPIC_EXCEPTION, None));
-    }
-    Ok(partition)
-}
 
 /// Appends a batch to a partition. `begun` applies only to transactional batches.
 async fn append(
@@ -252,7 +247,7 @@ async fn append(
     if !has_begun && BatchHeader::parse(&batch).is_ok_and(|header| header.attributes.is_transactional()) {
         return Err((ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, None));
     }
-    if !is_broker(context) && has_request_producer(&batch) {
+    if !context.is_from_broker() && has_request_producer(&batch) {
         let invalid = InvalidBatch::Malformed("its producer id is reserved for brokers; use InitProducerId");
         return Err((
             ErrorCode::INVALID_RECORD,
@@ -286,13 +281,6 @@ async fn append(
         ..PartitionProduceResponse::default()
     };
     Ok((response, produced.ack.map(|ack| (partition, ack))))
-}
-
-/// Whether the client is a broker. Without certificates, only the client id shows this.
-fn is_broker(context: &RequestContext) -> bool {
-    let session = &context.client.session;
-    session.node().is_some()
-        || (context.client_id().starts_with(BROKER_CLIENT_IDS) && session.principal().name().is_anonymous())
 }
 
 fn has_request_producer(batch: &[u8]) -> bool {
@@ -394,6 +382,20 @@ fn add_leaders(context: &RequestContext, response: &mut ProduceResponse) {
     let endpoint =
         |node: Node| NodeEndpoint { node_id: node.id, host: node.host, port: node.port, rack: node.rack };
     response.node_endpoints = nodes.into_values().map(endpoint).collect();
+}
+
+/// Checks that the client may write to the topics, and in this transaction.
+fn check_write_permission<'a>(
+    context: &RequestContext,
+    transactional_id: Option<&str>,
+    topics: impl Iterator<Item = TopicRef<'a>>,
+) -> Vec<Result<Allowed<Write, NamedTopic<'a>>, ErrorCode>> {
+    let may_write =
+        |id: &str| context.permissions().allow(Operation::Write, ResourceType::TransactionalId, id);
+    if transactional_id.is_none_or(may_write) {
+        return context.check_topics(topics);
+    }
+    topics.map(|_| Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)).collect()
 }
 
 #[cfg(test)]

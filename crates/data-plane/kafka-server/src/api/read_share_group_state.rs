@@ -12,14 +12,30 @@ use kafka_wire::messages::{
 };
 use share::{ReadState, ShareState, StateKey};
 
-use super::shared::{
-    RequestContext,
-    fields::known_epoch,
-    request_items::run_concurrently,
-    share_states::{UNKNOWN_OFFSET, flatten, offset_number},
+use super::{
+    prelude::*,
+    shared::{
+        fields::known_epoch,
+        request_items::run_concurrently,
+        share_states::{UNKNOWN_OFFSET, flatten, offset_number},
+    },
 };
+use crate::cost::repeats::merge;
 
-pub(super) async fn handle(
+impl Api for ReadShareGroupStateRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::ClusterAction), "ClusterAction on the cluster");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::CALLS };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ReadShareGroupStateRequest,
 ) -> ReadShareGroupStateResponse {
@@ -65,5 +81,25 @@ fn respond(partition: i32, state: Option<ShareState>) -> PartitionResult {
         state_batches: state.batches.into_iter().map(batch).collect(),
         leader_data: state.leader_data.into(),
         ..PartitionResult::default()
+    }
+}
+
+fn authorize(request: ReadShareGroupStateRequest, guard: &Guard<'_>) -> Verdict<ReadShareGroupStateRequest> {
+    if guard.cluster(Operation::ClusterAction) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let refuse = |partition| PartitionResult { partition, error_code, ..Default::default() };
+    let topics = request.topics.iter().map(|topic| ReadStateResult {
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.iter().map(|data| refuse(data.partition)).collect(),
+    });
+    Verdict::Refused(ReadShareGroupStateResponse { results: topics.collect() })
+}
+
+fn merge_repeats(request: &mut ReadShareGroupStateRequest) {
+    merge(&mut request.topics, |it| it.topic_id, |first, other| first.partitions.extend(other.partitions));
+    for topic in &mut request.topics {
+        merge(&mut topic.partitions, |it| it.partition, |_, _| {});
     }
 }

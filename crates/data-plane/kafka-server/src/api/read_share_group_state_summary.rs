@@ -12,13 +12,28 @@ use kafka_wire::messages::{
 };
 use share::{StateKey, StateSummary};
 
-use super::shared::{
-    RequestContext,
-    request_items::run_concurrently,
-    share_states::{UNKNOWN, epoch_number, flatten, offset_number},
+use super::{
+    prelude::*,
+    shared::{
+        request_items::run_concurrently,
+        share_states::{UNKNOWN, epoch_number, flatten, offset_number},
+    },
 };
 
-pub(super) async fn handle(
+impl Api for ReadShareGroupStateSummaryRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::ClusterAction), "ClusterAction on the cluster");
+    const COST: Cost<Self> = Cost::CALLS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ReadShareGroupStateSummaryRequest,
 ) -> ReadShareGroupStateSummaryResponse {
@@ -54,4 +69,20 @@ fn respond(partition: i32, summary: Option<StateSummary>) -> PartitionResult {
         delivery_complete_count: finished.unwrap_or(UNKNOWN),
         ..PartitionResult::default()
     }
+}
+
+fn authorize(
+    request: ReadShareGroupStateSummaryRequest,
+    guard: &Guard<'_>,
+) -> Verdict<ReadShareGroupStateSummaryRequest> {
+    if guard.cluster(Operation::ClusterAction) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let refuse = |partition| PartitionResult { partition, error_code, ..Default::default() };
+    let topics = request.topics.iter().map(|topic| ReadStateSummaryResult {
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.iter().map(|data| refuse(data.partition)).collect(),
+    });
+    Verdict::Refused(ReadShareGroupStateSummaryResponse { results: topics.collect() })
 }

@@ -3,12 +3,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ShareAcknowledgeRequest, ShareAcknowledgeResponse,
-        share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse},
-    },
+use kafka_wire::messages::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+    share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse},
 };
 use replica_manager::{ROLE_WAIT, TopicRef};
 use shares::{
@@ -17,17 +14,26 @@ use shares::{
 };
 
 use super::{
+    prelude::*,
     share_fetch::{find, lock_timeout_ms, reader, session_key},
-    shared::{
-        RequestContext,
-        topics::{Node, needs_new_leader},
-    },
+    shared::topics::{Node, needs_new_leader},
 };
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: ShareAcknowledgeRequest,
-) -> ShareAcknowledgeResponse {
+impl Api for ShareAcknowledgeRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Read)]),
+        "Read on the group and the topics",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
     let groups = &context.server.shares;
     let connection = context.client.share.id;
     let epoch = request.share_session_epoch;
@@ -93,4 +99,14 @@ pub(super) async fn handle(
         node_endpoints: nodes.into_values().map(endpoint).collect(),
         ..ShareAcknowledgeResponse::default()
     }
+}
+
+fn authorize(request: ShareAcknowledgeRequest, guard: &Guard<'_>) -> Verdict<ShareAcknowledgeRequest> {
+    if guard.group(Operation::Read, request.group_id.as_deref().unwrap_or_default()) {
+        return allowed(request);
+    }
+    Verdict::Refused(ShareAcknowledgeResponse {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ..Default::default()
+    })
 }

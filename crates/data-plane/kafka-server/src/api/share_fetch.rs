@@ -11,12 +11,12 @@
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
-use access::{Operation, operations::Read, quota::QuotaKey};
+use access::{operations::Read, quota::QuotaKey};
 use bytes::Bytes;
 use common::{TopicId, limits::GROUP_ID_BYTES_MAX};
 use futures_util::future::join_all;
 use kafka_wire::{
-    ErrorCode, Records,
+    Records,
     messages::{
         ShareFetchRequest, ShareFetchResponse,
         share_fetch::{
@@ -35,15 +35,11 @@ use shares::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::{
-    RequestContext,
-    topics::{Node, needs_new_leader},
+use super::{
+    prelude::*,
+    shared::topics::{Node, needs_new_leader},
 };
-use crate::{
-    cost::LONG_WORK_BYTES,
-    rights::{self, Verdict},
-    writer::RequestOutcome,
-};
+use crate::{cost::LONG_WORK_BYTES, writer::RequestOutcome};
 
 /// The maximum duration of a long poll.
 const WAIT_MAX: Duration = Duration::from_secs(600);
@@ -60,13 +56,22 @@ const RECORD_LIMIT: i8 = 1;
 /// The sentinel for an unknown leader. The default of 0 would look like a broker id to clients.
 const NO_LEADER: LeaderIdAndEpoch = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
 
-pub(super) async fn handle(context: RequestContext, request: ShareFetchRequest) -> RequestOutcome {
-    let (request, finish) = match rights::check(&context, request) {
-        Verdict::Allowed(request, finish) => (request, finish),
-        Verdict::Refused(response) => return context.respond(response),
-    };
-    let (mut response, memory) = fetch(&context, request).await;
-    rights::finish(&context, finish, &mut response);
+impl Api for ShareFetchRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Read)]),
+        "Read on the group and the topics",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Prompt;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_fetch(refusal, handle)
+    }
+}
+
+async fn handle(context: RequestContext, request: ShareFetchRequest) -> RequestOutcome {
+    let (response, memory) = fetch(&context, request).await;
     context.respond_with_records(response, Vec::new(), memory)
 }
 
@@ -461,6 +466,16 @@ fn respond(context: &RequestContext, key: &SessionKey, result: FetchResult) -> S
         node_endpoints: nodes.into_values().map(endpoint).collect(),
         ..ShareFetchResponse::default()
     }
+}
+
+fn refusal(request: &ShareFetchRequest, guard: &Guard<'_>) -> Option<ShareFetchResponse> {
+    if guard.group(Operation::Read, request.group_id.as_deref().unwrap_or_default()) {
+        return None;
+    }
+    Some(ShareFetchResponse {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ..ShareFetchResponse::default()
+    })
 }
 
 #[cfg(test)]

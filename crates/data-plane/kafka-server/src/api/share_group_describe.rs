@@ -10,13 +10,26 @@ use kafka_wire::messages::{
     share_group_describe::{Assignment, DescribedGroup, Member, TopicPartitions},
 };
 
-use super::shared::{
-    RequestContext,
-    operations::{self, if_requested},
+use super::{
+    prelude::*,
+    shared::operations::{self, if_requested},
 };
-use crate::errors;
+use crate::{cost::repeats::distinct, errors};
 
-pub(super) async fn handle(
+impl Api for ShareGroupDescribeRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Group(Operation::Describe), "Describe on the group and its topics");
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ShareGroupDescribeRequest,
 ) -> ShareGroupDescribeResponse {
@@ -71,4 +84,39 @@ fn describe_member(context: &RequestContext, member: ShareMemberDescription) -> 
             topic_partitions: member.assignment.into_iter().filter_map(named).collect(),
         },
     }
+}
+
+fn authorize(
+    mut request: ShareGroupDescribeRequest,
+    guard: &Guard<'_>,
+) -> Verdict<ShareGroupDescribeRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.group_ids.into_iter().partition(|id| guard.group(Operation::Describe, id));
+    request.group_ids = allowed;
+    let refuse = |error_code, group_id| DescribedGroup { error_code, group_id, ..DescribedGroup::default() };
+    let refused: Vec<_> =
+        denied.into_iter().map(|group_id| refuse(ErrorCode::GROUP_AUTHORIZATION_FAILED, group_id)).collect();
+    Verdict::Allowed(
+        request,
+        Box::new(move |response, guard| {
+            for group in &mut response.groups {
+                let is_visible = group.members.iter().all(|member| {
+                    let assigned = member.assignment.topic_partitions.iter().map(|topic| &topic.topic_name);
+                    let mut names = assigned.chain(&member.subscribed_topic_names);
+                    names.all(|name| guard.sees_topic(name))
+                });
+                if !is_visible {
+                    *group =
+                        refuse(ErrorCode::TOPIC_AUTHORIZATION_FAILED, std::mem::take(&mut group.group_id));
+                    continue;
+                }
+                guard.limit(&mut group.authorized_operations, ResourceType::Group, &group.group_id);
+            }
+            response.groups.extend(refused);
+        }),
+    )
+}
+
+fn merge_repeats(request: &mut ShareGroupDescribeRequest) {
+    distinct(&mut request.group_ids);
 }

@@ -5,18 +5,33 @@ use std::sync::Arc;
 
 use common::{Offset, PartitionId};
 use coordinator::api::{MemberUpdate, ShareGroupHeartbeat, TopicPartitions as Partitions};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
-        share_group_heartbeat::{Assignment, TopicPartitions},
-    },
+use kafka_wire::messages::{
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+    share_group_heartbeat::{Assignment, TopicPartitions},
 };
 
-use super::shared::{RequestContext, groups::NAME_BYTES_MAX, request_items::run_concurrently};
+use super::{
+    prelude::*,
+    shared::{groups::NAME_BYTES_MAX, request_items::run_concurrently},
+};
 use crate::errors;
 
-pub(super) async fn handle(
+impl Api for ShareGroupHeartbeatRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Describe)]),
+        "Read on the group, Describe on the topics",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: ShareGroupHeartbeatRequest,
 ) -> ShareGroupHeartbeatResponse {
@@ -93,4 +108,16 @@ fn respond(update: MemberUpdate) -> ShareGroupHeartbeatResponse {
 
 fn reject(error_code: ErrorCode, error_message: Option<String>) -> ShareGroupHeartbeatResponse {
     ShareGroupHeartbeatResponse { error_code, error_message, ..ShareGroupHeartbeatResponse::default() }
+}
+
+fn authorize(request: ShareGroupHeartbeatRequest, guard: &Guard<'_>) -> Verdict<ShareGroupHeartbeatRequest> {
+    let mut names = request.subscribed_topic_names.iter().flatten();
+    let error_code = if !guard.group(Operation::Read, &request.group_id) {
+        ErrorCode::GROUP_AUTHORIZATION_FAILED
+    } else if !names.all(|name| guard.topic(Operation::Describe, name)) {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    } else {
+        return allowed(request);
+    };
+    Verdict::Refused(ShareGroupHeartbeatResponse { error_code, ..Default::default() })
 }

@@ -18,17 +18,32 @@ use kafka_wire::messages::{
     },
 };
 
-use super::shared::{
-    RequestContext,
-    operations::{self, if_requested},
+use super::{
+    prelude::*,
+    shared::operations::{self, if_requested},
 };
-use crate::errors;
+use crate::{cost::repeats::distinct, errors};
 
 /// Values of `TopologyDescriptionStatus`.
 const NOT_REQUESTED: i8 = 0;
 const NOT_STORED: i8 = 1;
 
-pub(super) async fn handle(
+impl Api for StreamsGroupDescribeRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::Group(Operation::Describe),
+        "Describe on the group and all topics of its topology",
+    );
+    const COST: Cost<Self> = Cost { merge_repeats, ..Cost::DESCRIPTION };
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: StreamsGroupDescribeRequest,
 ) -> StreamsGroupDescribeResponse {
@@ -137,4 +152,53 @@ fn assignment(tasks: TaskLists) -> Assignment {
     let [active_tasks, standby_tasks, warmup_tasks] =
         [tasks.active, tasks.standby, tasks.warmup].map(|list| list.into_iter().map(ids).collect());
     Assignment { active_tasks, standby_tasks, warmup_tasks }
+}
+
+fn authorize(
+    mut request: StreamsGroupDescribeRequest,
+    guard: &Guard<'_>,
+) -> Verdict<StreamsGroupDescribeRequest> {
+    let (allowed, denied): (Vec<_>, Vec<_>) =
+        request.group_ids.into_iter().partition(|id| guard.group(Operation::Describe, id));
+    request.group_ids = allowed;
+    let refused = |group_id| DescribedGroup {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        group_id,
+        ..DescribedGroup::default()
+    };
+    let refused: Vec<_> = denied.into_iter().map(refused).collect();
+    Verdict::Allowed(
+        request,
+        Box::new(|response, guard| {
+            response.groups.iter_mut().for_each(|group| restrict(guard, group));
+            response.groups.extend(refused);
+        }),
+    )
+}
+
+/// Replaces the description of a group with an error if the client may not see one of its topics.
+fn restrict(guard: &Guard<'_>, group: &mut DescribedGroup) {
+    let subtopologies = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+    if subtopologies.flat_map(topics).all(|name| guard.sees_topic(name)) {
+        guard.limit(&mut group.authorized_operations, ResourceType::Group, &group.group_id);
+        return;
+    }
+    // Kafka's tests compare this text.
+    let message = "The described group uses topics that the client is not authorized to describe.";
+    *group = DescribedGroup {
+        error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        error_message: Some(message.to_owned()),
+        group_id: std::mem::take(&mut group.group_id),
+        ..DescribedGroup::default()
+    };
+}
+
+fn topics(subtopology: &Subtopology) -> impl Iterator<Item = &String> {
+    let internal = subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics);
+    let names = subtopology.source_topics.iter().chain(&subtopology.repartition_sink_topics);
+    names.chain(internal.map(|topic| &topic.name))
+}
+
+fn merge_repeats(request: &mut StreamsGroupDescribeRequest) {
+    distinct(&mut request.group_ids);
 }

@@ -11,18 +11,30 @@ use std::sync::Arc;
 
 use coordinator::api::{StreamsMemberUpdate, Subtopology, Topology};
 use futures_util::future::lazy;
-use kafka_wire::{
-    ErrorCode,
-    messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse},
-};
+use kafka_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::shared::{Refusal, RequestContext};
-use crate::{errors, rights};
+use super::{prelude::*, shared::Refusal};
+use crate::errors;
 
 /// A topology with more topics is checked outside of the threads that serve connections.
 const INLINE_TOPICS_MAX: usize = 256;
 
-pub(super) async fn handle(
+impl Api for StreamsGroupHeartbeatRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[Need::Group(Operation::Read), Need::Topic(Operation::Describe)]),
+        "Read on the group, Describe on all topics of the topology; to create internal topics, also Create",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(
     context: Arc<RequestContext>,
     request: StreamsGroupHeartbeatRequest,
 ) -> StreamsGroupHeartbeatResponse {
@@ -59,7 +71,7 @@ pub(super) async fn handle(
 fn check_join(context: &RequestContext, topology: &Topology) -> Result<(), Refusal> {
     let names = topology.check_topic_names();
     names.map_err(|error| Refusal::new(ErrorCode::STREAMS_INVALID_TOPOLOGY, error.to_string()))?;
-    rights::check_topology(context, topology)
+    check_topology(context, topology)
 }
 
 async fn check_reply(context: &RequestContext, update: &StreamsMemberUpdate) -> Result<(), Refusal> {
@@ -68,7 +80,7 @@ async fn check_reply(context: &RequestContext, update: &StreamsMemberUpdate) -> 
     }
     let is_large =
         update.topology.subtopologies.iter().flat_map(Subtopology::topics).nth(INLINE_TOPICS_MAX).is_some();
-    run(context, is_large, || rights::check_topology(context, &update.topology)).await
+    run(context, is_large, || check_topology(context, &update.topology)).await
 }
 
 /// Runs work that depends on the size of the group, and so is not part of the request's cost.
@@ -85,4 +97,31 @@ fn refuse(refusal: Refusal) -> StreamsGroupHeartbeatResponse {
         error_message: Some(refusal.message),
         ..StreamsGroupHeartbeatResponse::default()
     }
+}
+
+fn authorize(
+    request: StreamsGroupHeartbeatRequest,
+    guard: &Guard<'_>,
+) -> Verdict<StreamsGroupHeartbeatRequest> {
+    if guard.group(Operation::Read, &request.group_id) {
+        return allowed(request);
+    }
+    Verdict::Refused(StreamsGroupHeartbeatResponse {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        error_message: Some("missing Read permission on the group".to_owned()),
+        ..Default::default()
+    })
+}
+
+/// Checks that the client may describe all topics of a topology.
+fn check_topology(context: &RequestContext, topology: &Topology) -> Result<(), Refusal> {
+    let permissions = context.permissions();
+    let may_describe = |name| permissions.topic(Operation::Describe, name);
+    if permissions.is_unlimited() || topology.topics().into_iter().all(may_describe) {
+        return Ok(());
+    }
+    Err(Refusal::new(
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        "missing Describe permission on the topics of the topology",
+    ))
 }

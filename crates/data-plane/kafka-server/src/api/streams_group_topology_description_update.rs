@@ -3,17 +3,26 @@
 
 use std::sync::Arc;
 
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        StreamsGroupTopologyDescriptionUpdateRequest as Request,
-        StreamsGroupTopologyDescriptionUpdateResponse as Response,
-    },
+use kafka_wire::messages::{
+    StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateRequest as Request,
+    StreamsGroupTopologyDescriptionUpdateResponse, StreamsGroupTopologyDescriptionUpdateResponse as Response,
 };
 
-use super::shared::RequestContext;
+use super::prelude::*;
 
-pub(super) async fn handle(_context: Arc<RequestContext>, _request: Request) -> Response {
+impl Api for StreamsGroupTopologyDescriptionUpdateRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Read), "Read on the group");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(_context: Arc<RequestContext>, _request: Request) -> Response {
     // Kafka's tests compare this text.
     let message = "The broker has no streams group topology description plugin configured.";
     Response {
@@ -21,4 +30,18 @@ pub(super) async fn handle(_context: Arc<RequestContext>, _request: Request) -> 
         error_message: Some(message.to_owned()),
         ..Response::default()
     }
+}
+
+fn authorize(
+    request: StreamsGroupTopologyDescriptionUpdateRequest,
+    guard: &Guard<'_>,
+) -> Verdict<StreamsGroupTopologyDescriptionUpdateRequest> {
+    if guard.group(Operation::Read, &request.group_id) {
+        return allowed(request);
+    }
+    Verdict::Refused(StreamsGroupTopologyDescriptionUpdateResponse {
+        error_code: ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        error_message: Some("missing Read permission on the group".to_owned()),
+        ..Default::default()
+    })
 }

@@ -4,12 +4,9 @@
 use std::sync::Arc;
 
 use coordinator::api::SyncGroup;
-use kafka_wire::{
-    ErrorCode,
-    messages::{SyncGroupRequest, SyncGroupResponse},
-};
+use kafka_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
-use super::shared::{RequestContext, groups::copy_from_request};
+use super::{prelude::*, shared::groups::copy_from_request};
 use crate::errors;
 
 /// First version that contains the protocol type and name (KIP-559).
@@ -18,7 +15,18 @@ const PROTOCOL_SINCE: i16 = 5;
 /// Maximum total size of all assignments in bytes. They become one record.
 const ASSIGNMENTS_BYTES_MAX: usize = 16 << 20;
 
-pub(super) async fn handle(context: Arc<RequestContext>, request: SyncGroupRequest) -> SyncGroupResponse {
+impl Api for SyncGroupRequest {
+    const PERMISSION: Permission = Permission::new(Need::Group(Operation::Read), "Read on the group");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::WithGroup;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: SyncGroupRequest) -> SyncGroupResponse {
     let reject = |error_code| SyncGroupResponse { error_code, ..SyncGroupResponse::default() };
     let assigned: usize = request.assignments.iter().map(|member| member.assignment.len()).sum();
     if assigned > ASSIGNMENTS_BYTES_MAX {
@@ -50,4 +58,12 @@ pub(super) async fn handle(context: Arc<RequestContext>, request: SyncGroupReque
         Ok(Err(error)) => reject(errors::from_group_error(&error)),
         Err(error) => reject(errors::from_coordinator_error(error)),
     }
+}
+
+fn authorize(request: SyncGroupRequest, guard: &Guard<'_>) -> Verdict<SyncGroupRequest> {
+    if guard.group(Operation::Read, &request.group_id) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+    Verdict::Refused(SyncGroupResponse { error_code, ..Default::default() })
 }

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use access::operations::Read;
 use commit_log::{ProducerError, TransactionVersion};
 use common::{Offset, TopicId, topic_name::CONSUMER_OFFSETS_TOPIC};
 use coordinator::{
@@ -16,19 +17,16 @@ use coordinator::{
     transactions::ProducerIdentity,
 };
 use coordinator_runtime::{CoordinatorError, TransactionCheck};
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        TxnOffsetCommitRequest, TxnOffsetCommitResponse,
-        txn_offset_commit::{
-            TxnOffsetCommitRequestTopic, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-        },
+use kafka_wire::messages::{
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    txn_offset_commit::{
+        TxnOffsetCommitRequestTopic, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
     },
 };
 use replica_manager::TopicRef;
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::RequestContext;
+use super::prelude::*;
 use crate::errors;
 
 /// First version in which the coordinator adds the offsets to the transaction.
@@ -52,10 +50,25 @@ impl RequestContext {
     }
 }
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: TxnOffsetCommitRequest,
-) -> TxnOffsetCommitResponse {
+impl Api for TxnOffsetCommitRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AllOf(&[
+            Need::TransactionalId(Operation::Write),
+            Need::Group(Operation::Read),
+            Need::Topic(Operation::Read),
+        ]),
+        "Write on the transactional id, Read on the group and the topics",
+    );
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let mut responses = Vec::new();
     let mut topics = Vec::new();
     for topic in request.topics {
@@ -212,6 +225,36 @@ fn group_error(version: i16, error: &GroupError) -> ErrorCode {
         GroupError::OffsetMemoryExhausted { .. } => ErrorCode::TRANSACTION_ABORTABLE,
         error => errors::from_group_error(error),
     }
+}
+
+fn authorize(mut request: TxnOffsetCommitRequest, guard: &Guard<'_>) -> Verdict<TxnOffsetCommitRequest> {
+    let refuse = |topic: TxnOffsetCommitRequestTopic, error_code| TxnOffsetCommitResponseTopic {
+        name: topic.name,
+        topic_id: topic.topic_id,
+        partitions: topic
+            .partitions
+            .into_iter()
+            .map(|partition| TxnOffsetCommitResponsePartition {
+                partition_index: partition.partition_index,
+                error_code,
+            })
+            .collect(),
+    };
+    if let Some(error_code) = guard.refuse_offsets(&request.transactional_id, &request.group_id) {
+        return Verdict::Refused(TxnOffsetCommitResponse {
+            topics: request.topics.into_iter().map(|topic| refuse(topic, error_code)).collect(),
+            ..Default::default()
+        });
+    }
+    let mut refused = Vec::new();
+    for topic in std::mem::take(&mut request.topics) {
+        let named = guard.context.committed_topic(&topic);
+        match guard.context.check_topic::<Read>(named).err() {
+            None => request.topics.push(topic),
+            Some(error_code) => refused.push(refuse(topic, error_code)),
+        }
+    }
+    Verdict::Allowed(request, Box::new(|response, _| response.topics.extend(refused)))
 }
 
 #[cfg(test)]

@@ -4,20 +4,26 @@
 use std::sync::Arc;
 
 use common::BrokerId;
-use kafka_wire::{
-    ErrorCode,
-    messages::{UnregisterBrokerRequest, UnregisterBrokerResponse},
-};
+use kafka_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use metadata_client::api;
 use metadata_core::State;
 
-use super::shared::{METADATA_WAIT, RequestContext};
+use super::{prelude::*, shared::METADATA_WAIT};
 use crate::errors;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: UnregisterBrokerRequest,
-) -> UnregisterBrokerResponse {
+impl Api for UnregisterBrokerRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let server = &context.server;
     let id = BrokerId(request.broker_id);
     let epoch = |state: &State| state.broker(id).map(|broker| broker.broker_epoch);
@@ -38,4 +44,12 @@ pub(super) async fn handle(
         error_message: None,
         ..UnregisterBrokerResponse::default()
     }
+}
+
+fn authorize(request: UnregisterBrokerRequest, guard: &Guard<'_>) -> Verdict<UnregisterBrokerRequest> {
+    if guard.cluster(Operation::Alter) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(UnregisterBrokerResponse { error_code, ..Default::default() })
 }

@@ -6,20 +6,20 @@
 use std::sync::Arc;
 
 use http_api::features::SetFeatureLevelRequest;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        UpdateFeaturesRequest, UpdateFeaturesResponse,
-        update_features::{FeatureUpdateKey, UpdatableFeatureResult},
-    },
+use kafka_wire::messages::{
+    UpdateFeaturesRequest, UpdateFeaturesResponse,
+    update_features::{FeatureUpdateKey, UpdatableFeatureResult},
 };
 use metadata_client::api;
 use metadata_core::command::{FEATURE_LEVEL_INITIAL, FEATURE_LEVEL_MAX};
 
-use super::shared::{
-    METADATA_WAIT, Refusal, RequestContext, error_fields,
-    features::{FEATURE, FIXED_FEATURES},
-    request_items::find_duplicates,
+use super::{
+    prelude::*,
+    shared::{
+        METADATA_WAIT, Refusal, error_fields,
+        features::{FEATURE, FIXED_FEATURES},
+        request_items::find_duplicates,
+    },
 };
 use crate::errors;
 
@@ -36,10 +36,19 @@ const RELEASE_FEATURES: [(&str, i16); 2] = [("eligible.leader.replicas.version",
 /// First version that returns one result for all features.
 const SINGLE_RESULT_SINCE: i16 = 2;
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: UpdateFeaturesRequest,
-) -> UpdateFeaturesResponse {
+impl Api for UpdateFeaturesRequest {
+    const PERMISSION: Permission = Permission::new(Need::Cluster(Operation::Alter), "Alter on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::History;
+    const SCHEDULE: Schedule = Schedule::AfterCatchUp;
+
+    #[inline]
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let (error_code, error_message) = error_fields(update(&context, &request).await);
     if context.version() >= SINGLE_RESULT_SINCE || request.feature_updates.is_empty() {
         return UpdateFeaturesResponse { error_code, error_message, ..UpdateFeaturesResponse::default() };
@@ -116,6 +125,14 @@ fn requested_level(update: &FeatureUpdateKey, current: u16) -> Result<u16, Refus
              level) to {FEATURE_LEVEL_MAX} (the highest that this broker supports)"
         )),
     }
+}
+
+fn authorize(request: UpdateFeaturesRequest, guard: &Guard<'_>) -> Verdict<UpdateFeaturesRequest> {
+    if guard.cluster(Operation::Alter) {
+        return allowed(request);
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    Verdict::Refused(UpdateFeaturesResponse { error_code, ..Default::default() })
 }
 
 #[cfg(test)]

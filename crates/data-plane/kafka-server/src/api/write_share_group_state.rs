@@ -7,43 +7,47 @@
 //! `DeliveryCompleteCount` is ignored. The number of finished records is derived from the state.
 
 use common::{Offset, TopicId};
-use coordinator_runtime::{CoordinatorError, PendingStateWrite};
+use coordinator_runtime::CoordinatorError;
 use futures_util::FutureExt;
 use kafka_wire::messages::{
     WriteShareGroupStateRequest, WriteShareGroupStateResponse,
     write_share_group_state::{PartitionData, PartitionResult, StateBatch, WriteStateData, WriteStateResult},
 };
 use share::{DeliveryState, StateKey, WriteState};
+use shares::PendingStateWrite;
 use uuid::Uuid;
 
-use super::shared::{
-    RequestContext,
-    fields::known_epoch,
-    share_states::{flatten, known_offset},
+use super::{
+    prelude::*,
+    shared::{
+        fields::known_epoch,
+        share_states::{flatten, known_offset},
+    },
 };
-use crate::{
-    rights::{self, Verdict},
-    writer::PendingOutcome,
-};
+use crate::writer::PendingOutcome;
 
 /// The id of a topic, and the queued write for each of its partitions.
 type SubmittedTopic = (Uuid, Vec<(i32, Result<PendingStateWrite, CoordinatorError>)>);
 
-pub(super) async fn start(context: RequestContext, request: WriteShareGroupStateRequest) -> PendingOutcome {
-    let (request, finish) = match rights::check(&context, request) {
-        Verdict::Allowed(request, finish) => (request, finish),
-        Verdict::Refused(response) => {
-            let outcome = context.respond(response);
-            return std::future::ready(outcome).boxed();
-        }
-    };
+impl Api for WriteShareGroupStateRequest {
+    const PERMISSION: Permission =
+        Permission::new(Need::Cluster(Operation::ClusterAction), "ClusterAction on the cluster");
+    const COST: Cost<Self> = Cost::SMALL_ITEMS;
+    const AUDIT: Audit = Audit::Unneeded;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_pipelined(refusal, start)
+    }
+}
+
+async fn start(context: RequestContext, request: WriteShareGroupStateRequest) -> PendingOutcome {
     let submitted = submit(&context, request).await;
-    let outcome = async move {
-        let mut response = wait_until_stored(submitted).await;
-        rights::finish(&context, finish, &mut response);
+    async move {
+        let response = wait_until_stored(submitted).await;
         context.respond(response)
-    };
-    outcome.boxed()
+    }
+    .boxed()
 }
 
 async fn submit(context: &RequestContext, request: WriteShareGroupStateRequest) -> Vec<SubmittedTopic> {
@@ -93,4 +97,17 @@ fn write_state(group_id: &str, topic_id: Uuid, data: PartitionData) -> WriteStat
         batches: data.state_batches.into_iter().map(batch).collect(),
         leader_data: data.leader_data.to_vec(),
     }
+}
+
+fn refusal(request: &WriteShareGroupStateRequest, guard: &Guard<'_>) -> Option<WriteShareGroupStateResponse> {
+    if guard.cluster(Operation::ClusterAction) {
+        return None;
+    }
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let refuse = |partition| PartitionResult { partition, error_code, ..Default::default() };
+    let topics = request.topics.iter().map(|topic| WriteStateResult {
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.iter().map(|data| refuse(data.partition)).collect(),
+    });
+    Some(WriteShareGroupStateResponse { results: topics.collect() })
 }

@@ -11,34 +11,43 @@
 
 use std::{sync::Arc, time::Duration};
 
+use access::binding::CLUSTER_NAME;
 use commit_log::{TransactionMarker, TransactionVersion};
 use common::{PartitionId, topic_name::CONSUMER_OFFSETS_TOPIC};
 use futures_util::future::join_all;
-use kafka_wire::{
-    ErrorCode,
-    messages::{
-        WriteTxnMarkersRequest, WriteTxnMarkersResponse,
-        write_txn_markers::{
-            WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
-            WritableTxnMarkerTopic, WritableTxnMarkerTopicResult,
-        },
+use kafka_wire::messages::{
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    write_txn_markers::{
+        WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopic,
+        WritableTxnMarkerTopicResult,
     },
 };
 use record_batch::{ProducerId, TransactionResult};
 use replica_manager::{Partition, PartitionError, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::RequestContext;
-use crate::followers::MarkerOrigin;
+use super::prelude::*;
+use crate::{cost::CALL_BYTES, followers::MarkerOrigin};
 
 /// The maximum time to wait for markers to be replicated. After that, the coordinator sends them
 /// again.
 const REPLICATION_WAIT: Duration = Duration::from_secs(10);
 
-pub(super) async fn handle(
-    context: Arc<RequestContext>,
-    request: WriteTxnMarkersRequest,
-) -> WriteTxnMarkersResponse {
+impl Api for WriteTxnMarkersRequest {
+    const PERMISSION: Permission = Permission::new(
+        Need::AnyOf(&[Need::Cluster(Operation::ClusterAction), Need::Cluster(Operation::Alter)]),
+        "ClusterAction or Alter on the cluster",
+    );
+    const COST: Cost<Self> = Cost { item_bytes: CALL_BYTES / 2, ..Cost::CALLS };
+    const AUDIT: Audit = Audit::Handler;
+    const SCHEDULE: Schedule = Schedule::Ordinary;
+
+    fn decode(body: RequestBody<'_>) -> DecodedRequest {
+        body.run_in_turn(authorize, handle)
+    }
+}
+
+async fn handle(context: Arc<RequestContext>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let deadline = Instant::now() + REPLICATION_WAIT;
     let followers = &context.server.followers;
     let certificate = context.client.name.as_deref();
@@ -154,4 +163,29 @@ fn limit(partition: &Partition, marker: &TransactionMarker) -> Result<Option<Tra
     let coordinator_epoch = marker.coordinator_epoch.min(producer.coordinator_epoch.max(0));
     let limited = TransactionMarker { coordinator_epoch, version: TransactionVersion::V1, ..*marker };
     Ok(producer.open_transaction.map(|_| limited))
+}
+
+fn authorize(request: WriteTxnMarkersRequest, guard: &Guard<'_>) -> Verdict<WriteTxnMarkersRequest> {
+    // Administrators use the Alter permission. As in Kafka, only a missing ClusterAction is
+    // reported as a denial.
+    let is_allowed = guard.permissions().with_gate(|gate| {
+        gate.sees(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME)
+            || gate.permits(Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME)
+    });
+    if is_allowed {
+        return allowed(request);
+    }
+    let partition = |partition_index: i32| WritableTxnMarkerPartitionResult {
+        partition_index,
+        error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+    };
+    let topic = |topic: WritableTxnMarkerTopic| WritableTxnMarkerTopicResult {
+        name: topic.name,
+        partitions: topic.partition_indexes.into_iter().map(partition).collect(),
+    };
+    let refuse = |marker: WritableTxnMarker| WritableTxnMarkerResult {
+        producer_id: marker.producer_id,
+        topics: marker.topics.into_iter().map(topic).collect(),
+    };
+    Verdict::Refused(WriteTxnMarkersResponse { markers: request.markers.into_iter().map(refuse).collect() })
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 /// Merges each item into the first one with the same key.
-pub(super) fn merge<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K, absorb: impl Fn(&mut T, T)) {
+pub(crate) fn merge<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K, absorb: impl Fn(&mut T, T)) {
     if items.len() < 2 {
         return;
     }
@@ -24,12 +24,12 @@ pub(super) fn merge<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K, absorb
 }
 
 /// Removes repeated values.
-pub(super) fn distinct<T: Ord + Clone>(items: &mut Vec<T>) {
+pub(crate) fn distinct<T: Ord + Clone>(items: &mut Vec<T>) {
     merge(items, T::clone, |_, _| {});
 }
 
 /// Merges the topics with the same key, and removes their repeated partitions.
-pub(super) fn merge_topics<T, K: Ord>(
+pub(crate) fn merge_topics<T, K: Ord>(
     topics: &mut Vec<T>,
     key: impl Fn(&T) -> K,
     partitions: impl Fn(&mut T) -> &mut Vec<i32>,
@@ -39,7 +39,7 @@ pub(super) fn merge_topics<T, K: Ord>(
 }
 
 /// Adds one selection to another. `None` selects everything.
-pub(super) fn unite<T>(selection: &mut Option<Vec<T>>, other: Option<Vec<T>>) {
+pub(crate) fn unite<T>(selection: &mut Option<Vec<T>>, other: Option<Vec<T>>) {
     match (selection.as_mut(), other) {
         (Some(selected), Some(other)) => selected.extend(other),
         _ => *selection = None,

@@ -11,13 +11,11 @@ use kafka_wire::{
     ErrorCode,
     messages::{FetchRequest, FetchResponse},
 };
-use prometheus_client::{
-    metrics::{counter::Counter, gauge::Gauge},
-    registry::Registry,
-};
 use runtime::{
-    budget::{PoolCollector, memory_limit},
+    budget::PoolCollector,
     lock::abort_if_poisoned,
+    memory::MemoryShare,
+    metrics::{Counter, Scrape},
 };
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -31,9 +29,6 @@ const FINAL_EPOCH: i32 = -1;
 /// First version that identifies topics by id.
 const TOPIC_IDS_SINCE: i16 = 13;
 
-/// The memory of all sessions, in bytes. It suffices for about 500,000 partitions.
-const BYTES_MAX: usize = 200 << 20;
-
 /// The fetch sessions of all clients.
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
@@ -44,13 +39,6 @@ pub(crate) struct FetchSessions {
     /// (`min.incremental.fetch.session.eviction.ms`).
     eviction: Duration,
     table: Mutex<SessionTable>,
-    metrics: SessionMetrics,
-}
-
-#[derive(Debug, Default)]
-struct SessionMetrics {
-    sessions: Gauge,
-    partitions: Gauge,
     evictions: Counter,
 }
 
@@ -78,15 +66,8 @@ impl FetchSessions {
     /// Creates a cache for `slots` sessions. With 0, it never creates a session.
     pub(crate) fn new(slots: usize, eviction: Duration) -> Self {
         let memory = Pool::default();
-        let bytes_max = BYTES_MAX.min(memory_limit() / 64);
-        Self {
-            slots,
-            memory,
-            bytes_max,
-            eviction,
-            table: Mutex::default(),
-            metrics: SessionMetrics::default(),
-        }
+        let bytes_max = MemoryShare::FetchSessions.bytes();
+        Self { slots, memory, bytes_max, eviction, table: Mutex::default(), evictions: Counter::default() }
     }
 
     /// Applies `request` to its session and adds the partitions of the session to the request,
@@ -110,7 +91,6 @@ impl FetchSessions {
             if table.belongs_to(id, &owner) {
                 table.remove(id);
             }
-            self.update_metrics(&table);
             let creates_session = epoch == FIRST_EPOCH && !request.topics.is_empty();
             return Ok(if creates_session {
                 FetchContext::Full { owner, by_id }
@@ -129,7 +109,7 @@ impl FetchSessions {
         let (len, bytes) = session.size();
         let mut table = self.lock();
         let fits = self.resize(&mut table, id, len, bytes);
-        let context = if len == 0 {
+        if len == 0 {
             // The session has no partitions left.
             table.remove(id);
             Ok(FetchContext::Sessionless)
@@ -138,14 +118,29 @@ impl FetchSessions {
             Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)
         } else {
             Ok(FetchContext::Incremental(ActiveSession { session, epoch }))
-        };
-        self.update_metrics(&table);
-        context
+        }
+    }
+
+    /// Finalizes the response: removes unchanged partitions and sets the session id.
+    pub(crate) fn finish(
+        &self,
+        context: FetchContext,
+        request: &FetchRequest,
+        response: &mut FetchResponse,
+        now: Instant,
+    ) {
+        match context {
+            FetchContext::Sessionless => {}
+            FetchContext::Full { owner, by_id } => {
+                response.session_id = self.create_session(&owner, by_id, request, response, now);
+            }
+            FetchContext::Incremental(active) => active.finish(response),
+        }
     }
 
     /// Stores a session after its first, full response. Returns the session id, or 0 if the cache
     /// is full.
-    pub(super) fn create_session(
+    fn create_session(
         &self,
         owner: &Owner,
         by_id: bool,
@@ -166,28 +161,25 @@ impl FetchSessions {
         let cached = CachedSession { session, charge, created_at: now, last_used: now, len };
         table.partitions += len;
         table.sessions.insert(id, cached);
-        self.update_metrics(&table);
         id
     }
 
-    /// Registers the metrics for `/metrics`, under the names that Kafka's JMX exporters use.
-    pub(crate) fn register(&self, registry: &mut Registry) {
-        let metrics = [
-            ("numincrementalfetchsessions", "Fetch sessions", &self.metrics.sessions),
-            (
-                "numincrementalfetchpartitionscached",
-                "Partitions of all fetch sessions",
-                &self.metrics.partitions,
-            ),
-        ];
-        for (name, help, gauge) in metrics {
-            registry.register(format!("kafka_server_fetchsessioncache_{name}"), help, gauge.clone());
-        }
-        let name = "kafka_server_fetchsessioncache_incrementalfetchsessionevictions";
-        registry.register(
-            name,
-            "Fetch sessions that were evicted by another session",
-            self.metrics.evictions.clone(),
+    pub(crate) fn write_metrics(&self, scrape: &mut Scrape) {
+        let table = self.lock();
+        scrape.gauge(
+            "kafka_server_fetchsessioncache_numincrementalfetchsessions",
+            "Fetch sessions.",
+            table.sessions.len(),
+        );
+        scrape.gauge(
+            "kafka_server_fetchsessioncache_numincrementalfetchpartitionscached",
+            "Partitions of all fetch sessions.",
+            table.partitions,
+        );
+        scrape.counter(
+            "kafka_server_fetchsessioncache_incrementalfetchsessionevictions",
+            "Fetch sessions that were evicted by another session.",
+            self.evictions.get(),
         );
     }
 
@@ -196,12 +188,6 @@ impl FetchSessions {
         let memory = self.memory.clone();
         let bytes_max = self.bytes_max;
         pools.add("fetch_sessions", move || memory.usage(bytes_max));
-    }
-
-    fn update_metrics(&self, table: &SessionTable) {
-        let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        self.metrics.sessions.set(count(table.sessions.len()));
-        self.metrics.partitions.set(count(table.partitions));
     }
 
     /// Whether `bytes` more fit into the owner's share.
@@ -247,8 +233,7 @@ impl FetchSessions {
 
     fn evict(&self, table: &mut SessionTable, id: i32) {
         table.remove(id);
-        self.metrics.evictions.inc();
-        self.update_metrics(table);
+        self.evictions.inc();
     }
 
     /// Returns the least recently used session, if it was idle long enough.

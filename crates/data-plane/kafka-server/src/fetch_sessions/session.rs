@@ -19,8 +19,6 @@ use runtime::lock::abort_if_poisoned;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::FetchSessions;
-
 /// A partition, identified by either topic name or topic id. The unused one is empty.
 type PartitionKey = (Arc<str>, Uuid, i32);
 
@@ -329,42 +327,31 @@ impl FetchContext {
         };
         FetchResponse { session_id, ..FetchResponse::default() }
     }
+}
 
-    /// Finalizes the response: removes unchanged partitions and sets the session id.
-    pub(crate) fn finish(
-        self,
-        sessions: &FetchSessions,
-        request: &FetchRequest,
-        response: &mut FetchResponse,
-        now: Instant,
-    ) {
-        match self {
-            Self::Sessionless => {}
-            Self::Full { owner, by_id } => {
-                response.session_id = sessions.create_session(&owner, by_id, request, response, now);
-            }
-            Self::Incremental(ActiveSession { session, epoch }) => {
-                let mut state = session.lock();
-                if state.epoch != epoch {
-                    // Another request in the same session was processed in the meantime. Correct
-                    // clients never do this.
-                    *response = FetchResponse {
-                        error_code: ErrorCode::INVALID_FETCH_SESSION_EPOCH,
-                        ..FetchResponse::default()
-                    };
-                    return;
-                }
-                response.session_id = session.id;
-                for topic in &mut response.responses {
-                    let FetchableTopicResponse { topic: name, topic_id, partitions } = topic;
-                    let name: Arc<str> = key_name(session.by_id, name).into();
-                    partitions.retain(|data| {
-                        state.record_response(&(Arc::clone(&name), *topic_id, data.partition_index), data)
-                    });
-                }
-                response.responses.retain(|topic| !topic.partitions.is_empty());
-            }
+impl ActiveSession {
+    /// Removes unchanged partitions from the response and sets the session id.
+    pub(super) fn finish(self, response: &mut FetchResponse) {
+        let Self { session, epoch } = self;
+        let mut state = session.lock();
+        if state.epoch != epoch {
+            // Another request in the same session was processed in the meantime. Correct
+            // clients never do this.
+            *response = FetchResponse {
+                error_code: ErrorCode::INVALID_FETCH_SESSION_EPOCH,
+                ..FetchResponse::default()
+            };
+            return;
         }
+        response.session_id = session.id;
+        for topic in &mut response.responses {
+            let FetchableTopicResponse { topic: name, topic_id, partitions } = topic;
+            let name: Arc<str> = key_name(session.by_id, name).into();
+            partitions.retain(|data| {
+                state.record_response(&(Arc::clone(&name), *topic_id, data.partition_index), data)
+            });
+        }
+        response.responses.retain(|topic| !topic.partitions.is_empty());
     }
 }
 

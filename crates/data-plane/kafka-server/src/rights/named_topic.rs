@@ -6,7 +6,7 @@ use kafka_wire::ErrorCode;
 use metadata_core::State;
 use replica_manager::TopicRef;
 
-use crate::api::RequestContext;
+use crate::api::shared::RequestContext;
 
 /// A topic in a request, with the name to which ACLs apply.
 #[derive(Debug, Clone)]

@@ -7,7 +7,7 @@ use commit_log::{CompactionJob, CompactionOptions, LogError};
 use common::Offset;
 use futures_util::future::join_all;
 use replica::{Deletion, deletion_limit};
-use runtime::{StopSignal, TaskKind, Tasks, blocking, budget::memory_limit};
+use runtime::{StopSignal, TaskKind, Tasks, blocking, memory::MemoryShare};
 use settings::{broker_config, topic_config::TopicConfig};
 use tokio::time::{Instant, timeout};
 
@@ -33,7 +33,7 @@ impl Cleaner {
                 || partitions.services().config.get(broker_config::LOG_CLEANER_BACKOFF_MS).max(BACKOFF_MIN);
             while stop.or(tokio::time::sleep(pause())).await.is_some() {
                 cleaner.compact_all(partitions.compacted_or_tiered(), &stop).await;
-                partitions.services().integrity().compaction_round();
+                partitions.services().integrity().compaction_rounds.inc();
             }
         });
     }
@@ -177,7 +177,7 @@ async fn compacted_on_other_replicas(partition: &Partition) -> Option<Offset> {
 fn compaction_options(partition: &Partition, config: &TopicConfig) -> CompactionOptions {
     let buffer_bytes = partition.services.config.get(broker_config::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
     // 32 MiB holds 1.2 million keys. A smaller buffer only takes more rounds.
-    let buffer_bytes = buffer_bytes.min((memory_limit() / 64).max(1 << 20));
+    let buffer_bytes = buffer_bytes.min(MemoryShare::CompactionKeys.bytes());
     CompactionOptions {
         delete_retention_ms: config.delete_retention_ms,
         min_lag_ms: config.min_compaction_lag_ms,

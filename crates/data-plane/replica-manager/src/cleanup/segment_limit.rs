@@ -10,18 +10,12 @@ use std::{
 
 use commit_log::{Log, LogOptions};
 use common::pool::PoolUsage;
-use runtime::{
-    budget::{PoolCollector, memory_headroom},
-    lock::abort_if_poisoned,
-};
+use runtime::{budget::PoolCollector, lock::abort_if_poisoned, memory::MemoryShare};
 
 use crate::partition::name::ReplicaId;
 
 /// The memory of a segment that is not being written, in bytes.
 const SEGMENT_BYTES: usize = 640;
-
-/// The size of the pool without a memory limit, in bytes.
-const POOL_BYTES_MAX: usize = 128 << 20;
 
 /// Compaction and retention need a few segments in each log.
 const SHARE_MIN: usize = 4;
@@ -32,7 +26,7 @@ pub(crate) struct SegmentPool(Arc<Mutex<PoolUsage>>);
 
 impl Default for SegmentPool {
     fn default() -> Self {
-        Self::new((memory_headroom() / 32).min(POOL_BYTES_MAX))
+        Self::new(MemoryShare::Segments.bytes())
     }
 }
 

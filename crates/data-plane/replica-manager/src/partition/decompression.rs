@@ -11,8 +11,9 @@ use std::{num::NonZero, sync::Arc, time::Duration};
 use common::pool::{Charge, Class, Owner, Pool};
 use runtime::{
     blocking,
-    budget::{Budget, PoolCollector, Reservation, Turn, Turns, fit_to_memory_limit, memory_limit},
+    budget::{Budget, PoolCollector, Reservation, Turn, Turns},
     connections::current_client,
+    memory::MemoryShare,
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -32,9 +33,6 @@ const SIMULATED_CORES: usize = 2;
 /// The memory limit for requests that are waiting for a job, in bytes. It is half of
 /// `queued.max.request.bytes`, so that a queue of such requests leaves room for the others.
 const WAITING_BYTES_MAX: usize = 64 << 20;
-
-/// The minimum memory for unsent results, in bytes. A share must hold a page of records.
-const RESULT_BYTES_MIN: usize = 16 << 20;
 
 /// How often a read checks whether its client has received enough of the earlier results.
 const RESULT_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -118,20 +116,22 @@ impl Default for Decompression {
 impl Decompression {
     fn new(cores: usize) -> Self {
         let threads = cores.max(2);
-        let bytes_max = (cores.clamp(CORES_MIN, CORES_MAX) * BYTES_PER_CORE).min(memory_limit() / 32);
+        let bytes_max = cores.clamp(CORES_MIN, CORES_MAX) * BYTES_PER_CORE;
         // One owner can use all cores, and the spare thread lets another one start at once.
-        let workers = |name| Workers {
+        let workers = |name, share: MemoryShare| Workers {
             threads: Turns::new(threads + 1, threads),
-            memory: Budget::new(name, bytes_max),
+            memory: Budget::new(name, bytes_max.min(share.bytes())),
         };
         Self {
-            appends: workers("decompression_appends"),
-            reads: workers("decompression_reads"),
+            appends: workers("decompression_appends", MemoryShare::AppendDecompression),
+            reads: workers("decompression_reads", MemoryShare::ReadDecompression),
             threads_per_partition: threads - 1,
             waiting: Pool::default(),
-            waiting_bytes_max: fit_to_memory_limit(WAITING_BYTES_MAX),
+            // These requests already count in the pools that they were read into.
+            waiting_bytes_max: WAITING_BYTES_MAX
+                .min(MemoryShare::KafkaRequests.bytes() + MemoryShare::RestBodies.bytes()),
             results: Pool::default(),
-            result_bytes_max: (bytes_max / 2).max(RESULT_BYTES_MIN),
+            result_bytes_max: (bytes_max / 2).min(MemoryShare::RestPages.bytes()),
         }
     }
 

@@ -77,7 +77,7 @@ impl Partition {
                     event = "partition.damaged", partition = %self.name(), ?found,
                     "records are damaged on disk; fetching them from another replica: {damage}",
                 );
-                self.services.integrity.damaged(found.len());
+                self.services.integrity.damages.inc_by(found.len() as u64);
                 self.services.repairs.add(self);
             }
             Err(error) => self.storage_failed(&mut state, &error),

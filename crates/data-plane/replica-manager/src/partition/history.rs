@@ -7,7 +7,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use runtime::budget::memory_headroom;
+use runtime::memory::MemoryShare;
 
 use super::PartitionName;
 
@@ -29,7 +29,7 @@ pub struct PartitionHistory<T> {
 
 impl<T> Default for PartitionHistory<T> {
     fn default() -> Self {
-        Self::within(memory_headroom() / 32)
+        Self::within(MemoryShare::BatchHistory.bytes())
     }
 }
 

@@ -1,62 +1,48 @@
 //! Metrics of scrubbing, damage, repair and compaction.
 
-use prometheus_client::{metrics::counter::Counter, registry::Registry};
+use runtime::metrics::{Counter, Scrape};
 
 /// Counters of bit rot, repairs and compaction. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct IntegrityMetrics {
-    scrubbed_bytes: Counter,
-    rounds: Counter,
-    damages: Counter,
-    repairs: Counter,
-    compaction_rounds: Counter,
+    pub(crate) scrubbed_bytes: Counter,
+    pub(crate) scrub_rounds: Counter,
+    pub(crate) damages: Counter,
+    pub(crate) repairs: Counter,
+    pub(crate) compaction_rounds: Counter,
 }
 
 impl IntegrityMetrics {
-    pub fn register(&self, registry: &mut Registry) {
-        let mut counter =
-            |name: &str, help: &str, counter: &Counter| registry.register(name, help, counter.clone());
-        counter(
+    pub(crate) fn write_metrics(&self, scrape: &mut Scrape) {
+        scrape.counter(
             "dmq_log_scrubbed_bytes",
-            "Bytes of logs that were checked for bit rot",
-            &self.scrubbed_bytes,
+            "Bytes of logs that were checked for bit rot.",
+            self.scrubbed_bytes.get(),
         );
-        counter("dmq_log_scrub_rounds", "Completed checks of all logs for bit rot", &self.rounds);
-        counter("dmq_log_damages", "Ranges of offsets whose records were damaged on disk", &self.damages);
-        counter(
+        scrape.counter(
+            "dmq_log_scrub_rounds",
+            "Completed checks of all logs for bit rot.",
+            self.scrub_rounds.get(),
+        );
+        scrape.counter(
+            "dmq_log_damages",
+            "Ranges of offsets whose records were damaged on disk.",
+            self.damages.get(),
+        );
+        scrape.counter(
             "dmq_log_repairs",
-            "Damaged ranges of offsets that were restored from another replica",
-            &self.repairs,
+            "Damaged ranges of offsets that were restored from another replica.",
+            self.repairs.get(),
         );
-        counter(
+        scrape.counter(
             "dmq_log_compaction_rounds",
-            "Completed checks of all logs for records that compaction can remove",
-            &self.compaction_rounds,
+            "Completed checks of all logs for records that compaction can remove.",
+            self.compaction_rounds.get(),
         );
     }
 
     /// Returns the number of damaged ranges that were found.
     pub fn damages(&self) -> u64 {
         self.damages.get()
-    }
-
-    pub(crate) fn scrubbed(&self, bytes: usize) {
-        self.scrubbed_bytes.inc_by(bytes as u64);
-    }
-
-    pub(crate) fn round(&self) {
-        self.rounds.inc();
-    }
-
-    pub(crate) fn damaged(&self, ranges: usize) {
-        self.damages.inc_by(ranges as u64);
-    }
-
-    pub(crate) fn repaired(&self) {
-        self.repairs.inc();
-    }
-
-    pub(crate) fn compaction_round(&self) {
-        self.compaction_rounds.inc();
     }
 }

@@ -23,6 +23,7 @@ pub(crate) mod integrity;
 mod lifecycle;
 pub(crate) mod lookup;
 pub(crate) mod name;
+pub(crate) mod now;
 pub(crate) mod options;
 #[expect(clippy::module_inception, reason = "the file defines the type that the module is named after")]
 pub(crate) mod partition;

@@ -396,7 +396,7 @@ impl Partition {
         let mut state = self.lock();
         let Ok(running) = state.running() else { return false };
         let leads = matches!(running.replica, Replica::Leader(_));
-        leads && running.serving_leader(&self.services, now).is_err()
+        leads && running.serving_leader(&self.services.session, now).is_err()
     }
 
     /// Finishes a change to the log: an append, a truncation or a reset.
@@ -537,7 +537,7 @@ impl Partition {
             event = "partition.recovered", %partition, scanned_bytes, cut_bytes, log_end = %log.log_end(),
             replayed_bytes = recovered.replayed_bytes, "recovered the log",
         );
-        self.services.integrity.damaged(recovered.damage.len());
+        self.services.integrity.damages.inc_by(recovered.damage.len() as u64);
         for damage in &recovered.damage {
             tracing::error!(event = "partition.damaged", %partition, "{damage}");
         }

@@ -22,7 +22,7 @@ use common::{
 };
 use metadata_cache::broker_config::BrokerConfig;
 use record_batch::{ProducerId, ProducerStamp};
-use runtime::budget::{PoolCollector, memory_headroom};
+use runtime::{budget::PoolCollector, memory::MemoryShare};
 use settings::broker_config::PRODUCER_STATE_MEMORY_MAX_BYTES;
 use tokio::sync::Notify;
 
@@ -78,7 +78,8 @@ pub struct ProducerPools {
 
 impl ProducerPools {
     pub(crate) fn new(config: &BrokerConfig) -> Self {
-        let max_bytes = config.get_within(PRODUCER_STATE_MEMORY_MAX_BYTES, memory_headroom() / 16);
+        let max_bytes = config.get_within(PRODUCER_STATE_MEMORY_MAX_BYTES, MemoryShare::Producers.bytes());
+        let is_set = config.is_set(PRODUCER_STATE_MEMORY_MAX_BYTES);
         Self {
             states: Pool::default(),
             max_bytes,
@@ -86,7 +87,7 @@ impl ProducerPools {
             active: Pool::default(),
             active_max_bytes: max_bytes / 10 * 3,
             aborted: Pool::default(),
-            aborted_max_bytes: max_bytes / 2,
+            aborted_max_bytes: if is_set { max_bytes / 2 } else { MemoryShare::AbortedTransactions.bytes() },
         }
     }
 
@@ -149,6 +150,21 @@ impl ProducerMemory {
             commits: VecDeque::new(),
             next_sweep_ms: 0,
         }
+    }
+
+    /// Checks that no other user is writing with this producer id. Clients choose the id in a
+    /// batch, and the producer's own batch would count as a retry of a forged one.
+    ///
+    /// # Errors
+    /// Returns a retriable error, because the login of a running producer can change.
+    pub(crate) fn check_user(&self, id: ProducerId, client: &Owner) -> Result<(), PartitionError> {
+        let owner = self.active.get(&id).map(|active| active.charge.owner());
+        // The address of an anonymous client can change, and brokers write for all users.
+        if owner.is_none_or(|it| it == client || matches!(it, Owner::Network(_))) || *client == Owner::Cluster
+        {
+            return Ok(());
+        }
+        Err(PartitionError::NothingAppended(format!("another user is writing with the producer id {}", id.0)))
     }
 
     /// Charges the producer of a batch to its client, unless it already is.

@@ -9,10 +9,7 @@ use std::{
 
 use commit_log::{OpenFiles, disk::Disk};
 use common::{BrokerId, PartitionId, TopicId};
-use metadata_cache::{
-    broker_config::LiveConfig,
-    wall_clock::{WallClock, WallTime},
-};
+use metadata_cache::{broker_config::LiveConfig, wall_clock::WallClock};
 use replica::PartitionMetadata;
 use runtime::{
     blocking,
@@ -25,7 +22,8 @@ use tokio::sync::Notify;
 
 use super::{
     IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
-    decompression::Decompression, session::Session, sync_queues::SyncQueues, tier_access::TierAccess,
+    decompression::Decompression, now::Now, session::Session, sync_queues::SyncQueues,
+    tier_access::TierAccess,
 };
 use crate::disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks};
 
@@ -91,15 +89,6 @@ pub struct Services {
     peers: OnceLock<Peers>,
     clock: MonotonicClock,
     wall_clock: WallClock,
-}
-
-/// The current time on both clocks.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Now {
-    /// The wall clock, for records and retention.
-    pub(crate) wall: WallTime,
-    /// The monotonic clock, in ms since the start of the process. For timeouts.
-    pub(crate) monotonic_ms: i64,
 }
 
 impl Services {

@@ -16,8 +16,8 @@ use replica::{Completeness, Leader, PartitionMetadata, Replica, ReplicaLog, Stor
 use settings::topic_config::TopicConfig;
 
 use super::{
-    PartitionError, Services, acks::AckQueue, follower_session::FollowerSession, idle_replicas::IdleReplica,
-    options::unsynced_records_max, producer_memory::ProducerMemory, services::Now,
+    PartitionError, acks::AckQueue, follower_session::FollowerSession, idle_replicas::IdleReplica, now::Now,
+    options::unsynced_records_max, producer_memory::ProducerMemory, session::Session,
 };
 
 /// The state that the cluster metadata specifies for a replica.
@@ -136,11 +136,11 @@ impl Running {
     /// if another leader may have been elected.
     pub(crate) fn serving_leader(
         &mut self,
-        services: &Services,
+        session: &Session,
         now: Now,
     ) -> Result<(&mut Log, &mut Leader), PartitionError> {
         // The caller may have waited for the lock, so the session is checked again.
-        let has_session = services.has_session();
+        let has_session = session.is_valid();
         if !has_session {
             self.apply_heartbeats();
         }

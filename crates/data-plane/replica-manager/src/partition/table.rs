@@ -11,7 +11,7 @@ use commit_log::{LogFiles, disk::Disk};
 use common::{CollectTree, PartitionId, Topic, TopicId, TopicName};
 use metadata_cache::{broker_config::LiveConfig, image::SharedImage};
 use replica::StoredReplica;
-use runtime::{budget::memory_headroom, lock::abort_if_poisoned};
+use runtime::{lock::abort_if_poisoned, memory::MemoryShare};
 use settings::TopicConfig;
 use tokio::sync::Notify;
 
@@ -60,7 +60,8 @@ pub(crate) type LogsToOpen = Vec<(Arc<Partition>, Option<PathBuf>)>;
 impl PartitionTable {
     /// Creates an empty table, and fits the decompression of this process to its memory limit.
     pub fn new(settings: PartitionSettings, config: LiveConfig, disk: Arc<dyn Disk>) -> Self {
-        record_batch::limit_buffers(memory_headroom() / 32);
+        // A read holds the codec's buffer, a record, and JSON of twice that size.
+        record_batch::limit_buffers(MemoryShare::LargeRecord.bytes() / 4);
         let services = Arc::new(Services::new(settings, config, disk));
         let shared =
             Shared { services, table: RwLock::default(), to_open: Mutex::default(), wake: Notify::new() };

@@ -67,7 +67,7 @@ impl Replacement {
         }
         let filled = filled?;
         if partition.lock().running()?.log.install_filled(filled)? {
-            partition.services.integrity.repaired();
+            partition.services.integrity.repairs.inc();
             let Range { start, end } = job.range();
             tracing::info!(
                 event = "partition.repaired", partition = %partition.name(), %start, %end,

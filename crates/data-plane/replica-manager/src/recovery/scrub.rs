@@ -76,7 +76,7 @@ impl Scrubber {
         loop {
             let begun = Instant::now();
             self.round(stop).await?;
-            self.partitions.services().integrity.round();
+            self.partitions.services().integrity.scrub_rounds.inc();
             self.pause(stop, begun, Duration::MAX).await?;
         }
     }
@@ -146,7 +146,7 @@ impl ScrubbedPiece {
         }
         match scrubbed? {
             Ok(scrubbed) => {
-                partition.services.integrity.scrubbed(scrubbed.bytes);
+                partition.services.integrity.scrubbed_bytes.inc_by(scrubbed.bytes as u64);
                 for damage in &scrubbed.damages {
                     partition.report_damage(damage);
                 }

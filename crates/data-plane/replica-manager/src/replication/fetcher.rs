@@ -7,7 +7,7 @@
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use common::{BackOff, BrokerEpoch, BrokerId};
+use common::{BrokerEpoch, BrokerId};
 use kafka_client::{Address, ConnectionOptions};
 use kafka_wire::{
     decode_response, encode_request,
@@ -29,11 +29,9 @@ use super::{
     frames::{Inbox, SMALL_FRAME_BYTES, invalid_message},
     messages::{FollowerMessage, LeaderMessage},
     receiver::Receiver,
+    retry::BACK_OFF,
 };
 use crate::{cleanup::cleaner::Cleaner, partition::throttle::Quota};
-
-/// The back-off after a failure (`replica.fetch.backoff.ms`). A new leader epoch ends it.
-pub(super) const BACK_OFF: BackOff = BackOff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// The version of the Fetch request that opens a stream.
 const HANDSHAKE_VERSION: i16 = 17;
@@ -76,7 +74,7 @@ impl Fetcher {
             () = self.context.image.wait_for_failure(self.leader) => Ok(()),
                         };
             let Err(error) = ended else { continue };
-            self.context.metrics.failed();
+            self.context.metrics.failed_fetches.inc();
             // A leader that shuts down closes its connections.
             let status = self.context.image.read(|state| state.broker(self.leader).map(|it| it.status));
             if failures == 0 && status != Some(common::BrokerStatus::Draining) {
@@ -176,7 +174,7 @@ impl Fetcher {
                             read = inbox.read(&mut input), if has_room => {
                                 read?;
                                 received_at = Instant::now();
-                                metrics.fetched();
+                                metrics.fetches.inc();
                             }
                             ready = output.writable(), if is_blocked => ready?,
                             () = receiver.wait_for_work() => {}
@@ -209,12 +207,4 @@ pub(super) fn send_heartbeat(receiver: &mut Receiver, quota: &Quota, interval: D
         receiver.send(FollowerMessage::Heartbeat(allowance));
     }
     next
-}
-
-/// Waits until `deadline`, or forever without one.
-pub(super) async fn sleep_until(deadline: Option<Instant>) {
-    match deadline {
-        Some(deadline) => tokio::time::sleep_until(deadline).await,
-        None => std::future::pending().await,
-    }
 }

@@ -13,7 +13,7 @@ use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::command::{IsrChange, IsrMember};
 use replica::{IsrProposal, IsrResult};
 
-use super::{ReplicationMetrics, ReplicationOptions, fetcher::BACK_OFF};
+use super::{ReplicationMetrics, ReplicationOptions, retry::BACK_OFF};
 use crate::partition::{Partition, Services};
 
 /// The maximum size of a request, in bytes. The controllers refuse commands above 2 MiB.

@@ -2,70 +2,57 @@
 
 use std::sync::atomic::AtomicU64;
 
-use prometheus_client::{
-    metrics::{counter::Counter, gauge::Gauge},
-    registry::Registry,
-};
+use runtime::metrics::{Counter, Gauge, Scrape};
 
 /// Counters of replication. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct ReplicationMetrics {
-    bytes_in: Counter,
-    fetches: Counter,
-    failed_fetches: Counter,
-    committed_lost: Counter,
+    pub(super) bytes_in: Counter,
+    pub(super) fetches: Counter,
+    pub(super) failed_fetches: Counter,
+    pub(super) committed_lost: Counter,
     isr_changes: Counter,
     failed_isr_updates: Counter,
-    following: Gauge<u64, AtomicU64>,
+    pub(super) following: Gauge<u64, AtomicU64>,
 }
 
 impl ReplicationMetrics {
-    pub fn register(&self, registry: &mut Registry) {
-        let mut counter =
-            |name: &str, help: &str, counter: &Counter| registry.register(name, help, counter.clone());
-        counter(
+    pub fn write_metrics(&self, scrape: &mut Scrape) {
+        scrape.counter(
             "kafka_server_brokertopicmetrics_replicationbytesin",
-            "Bytes that replicas on this broker fetched from leaders",
-            &self.bytes_in,
+            "Bytes that replicas on this broker fetched from leaders.",
+            self.bytes_in.get(),
         );
-        counter("dmq_replication_fetches", "Transfers from leaders, including heartbeats", &self.fetches);
-        counter("dmq_replication_failed_fetches", "Connections to leaders that failed", &self.failed_fetches);
-        counter(
+        scrape.counter(
+            "dmq_replication_fetches",
+            "Transfers from leaders, including heartbeats.",
+            self.fetches.get(),
+        );
+        scrape.counter(
+            "dmq_replication_failed_fetches",
+            "Connections to leaders that failed.",
+            self.failed_fetches.get(),
+        );
+        scrape.counter(
             "dmq_replication_committed_lost",
-            "Refused responses that would have made a replica truncate committed records",
-            &self.committed_lost,
+            "Refused responses that would have made a replica truncate committed records.",
+            self.committed_lost.get(),
         );
-        counter(
+        scrape.counter(
             "dmq_replication_isr_changes",
-            "ISR changes by leaders on this broker that the controllers accepted",
-            &self.isr_changes,
+            "ISR changes by leaders on this broker that the controllers accepted.",
+            self.isr_changes.get(),
         );
-        counter(
+        scrape.counter(
             "kafka_server_replicamanager_failedisrupdates",
-            "ISR changes by leaders on this broker that the controllers refused",
-            &self.failed_isr_updates,
+            "ISR changes by leaders on this broker that the controllers refused.",
+            self.failed_isr_updates.get(),
         );
-        registry.register(
+        scrape.gauge(
             "dmq_replication_following",
-            "Replicas on this broker that follow a leader",
-            self.following.clone(),
+            "Replicas on this broker that follow a leader.",
+            self.following.get(),
         );
-    }
-
-    pub(super) fn fetched(&self) {
-        self.fetches.inc();
-    }
-
-    pub(super) fn failed(&self) {
-        self.failed_fetches.inc();
-    }
-
-    pub(super) fn received(&self, bytes: usize) {
-        self.bytes_in.inc_by(bytes as u64);
-    }
-
-    pub(super) fn committed_lost(&self) {
-        self.committed_lost.inc();
     }
 
     pub(super) fn isr_answered(&self, done: bool) {
@@ -74,9 +61,5 @@ impl ReplicationMetrics {
         } else {
             self.failed_isr_updates.inc()
         };
-    }
-
-    pub(super) fn following(&self, replicas: usize) {
-        self.following.set(replicas as u64);
     }
 }

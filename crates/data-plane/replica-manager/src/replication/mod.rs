@@ -16,6 +16,7 @@
 //! - `follow` and `lead` are the steps of both sides under the lock of a partition.
 //! - `isr` sends ISR changes as compare-and-set operations, many partitions in one request.
 //! - `repair` fetches records that bit rot has damaged on this disk.
+//! - `retry` has the back-off after a failure.
 //! - `session` tracks the session with the controllers.
 //!
 //! The crate `replica` decides which positions count, and how a message changes the log.
@@ -31,6 +32,7 @@ mod metrics;
 mod options;
 mod receiver;
 mod repair;
+mod retry;
 mod router;
 mod sender;
 mod session;

@@ -20,12 +20,12 @@ use tokio::time::Instant;
 use super::{
     ReplicationMetrics,
     assignment::Assignment,
-    fetcher::{BACK_OFF, sleep_until},
     follow::{FetchOutcome, NextFetch},
     frames::{Outbox, SMALL_FRAME_BYTES},
     messages::{
         FollowerMessage, FollowerReport, HEAD_BYTES_MAX, LeaderMessage, PartitionKey, SubscriptionId,
     },
+    retry::{BACK_OFF, sleep_until},
     turns::{Turns, VISITS_PER_ROUND},
 };
 use crate::{
@@ -157,7 +157,7 @@ impl Receiver {
 
     pub(super) fn handle(&mut self, message: LeaderMessage, records: Bytes) {
         let (LeaderMessage::Update(id, ..) | LeaderMessage::Refused { id, .. }) = message else { return };
-        self.metrics.received(records.len());
+        self.metrics.bytes_in.inc_by(records.len() as u64);
         if let Some(Stage::Active { reported, .. }) = self.subscriptions.get(&id).map(|it| &it.stage)
             && reported.is_throttled
         {
@@ -397,7 +397,7 @@ impl Receiver {
             Interruption::NotAppended(FetchOutcome::Truncated) => None,
             Interruption::NotAppended(FetchOutcome::NoSpace) => Some(NO_SPACE_BACK_OFF),
             Interruption::NotAppended(FetchOutcome::CommittedLost { .. }) => {
-                self.metrics.committed_lost();
+                self.metrics.committed_lost.inc();
                 Some(BACK_OFF)
             }
             Interruption::Refused { is_temporary: true } => Some(NEW_LEADER_BACK_OFF),

@@ -121,8 +121,8 @@ impl Router {
                     self.fetcher(leader).add(key, partition);
                 }
             }
-            let following = self.lock().values().map(|assignment| assignment.len()).sum();
-            self.context.metrics.following(following);
+            let following: usize = self.lock().values().map(|assignment| assignment.len()).sum();
+            self.context.metrics.following.set(following as u64);
         }
     }
 

@@ -25,12 +25,12 @@ use tokio::time::Instant;
 
 use super::{
     FollowerHandshake, LeaderHost,
-    fetcher::sleep_until,
     frames::Outbox,
     lead::{FollowerFeed, LeaderStatus},
     messages::{
         FollowerMessage, FollowerReport, HEAD_BYTES_MAX, LeaderMessage, PartitionKey, SubscriptionId,
     },
+    retry::sleep_until,
     turns::{Turns, VISITS_PER_ROUND},
 };
 use crate::{

@@ -192,7 +192,7 @@ impl Partition {
         let may_be_trimmed = state.awaits_tier_search(self);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
-        let (log, leader) = running.serving_leader(&self.services, now)?;
+        let (log, leader) = running.serving_leader(&self.services.session, now)?;
         let positions = leader.positions(&LogView(log));
         let log_start = tier.log_start(positions.log_start());
         let offsets = PartitionOffsets { log_start, ..PartitionOffsets::at(&positions) };

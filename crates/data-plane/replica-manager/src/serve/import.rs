@@ -42,7 +42,7 @@ impl Import {
     pub fn append(&self, end: Offset, records: &Bytes) -> Result<Offset, PartitionError> {
         let now = self.partition.services.now();
         let mut state = self.lock_if_read_only()?;
-        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         if log.log_end() != end {
             return Ok(log.log_end());
         }
@@ -83,7 +83,7 @@ impl Import {
     pub fn finish(&self, end: Offset) -> Result<Offset, PartitionError> {
         let now = self.partition.services.now();
         let mut state = self.lock_if_read_only()?;
-        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         let epoch = leader.leader_epoch();
         let producers = log.producers();
         for producer in producers.iter().filter(|producer| producer.open_transaction.is_some()) {
@@ -122,7 +122,7 @@ impl Import {
         }
         let now = self.partition.services.now();
         let retention = retention_limits(&state.desired.config);
-        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         let expired_end = match retention.filter(|_| self.partition.services.has_current_settings()) {
             Some(retention) => {
                 log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark())?
@@ -148,7 +148,7 @@ impl Import {
         let now = self.partition.services.now();
         let mut state = self.lock_if_read_only()?;
         let start = self.limit_start(&mut state, start)?;
-        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         let high_watermark = leader.high_watermark();
         if start > high_watermark {
             return Err(PartitionError::OffsetOutOfRange {
@@ -169,7 +169,7 @@ impl Import {
     pub fn is_start_replicated(&self) -> Result<bool, PartitionError> {
         let now = self.partition.services.now();
         let mut state = self.partition.lock();
-        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         let mut in_sync = leader.followers().filter(|(id, _)| leader.may_be_in_isr(*id));
         Ok(!in_sync.any(|(_, follower)| leader.would_revive(follower, &LogView(log))))
     }

@@ -11,7 +11,7 @@ use record_batch::ProducerStamp;
 use replica::{Acks, Leader};
 
 use super::produce::ProducedBatch;
-use crate::partition::{Partition, PartitionError, services::Now};
+use crate::partition::{Partition, PartitionError, now::Now};
 
 /// The log of a leader in one epoch. Other epochs cause [`PartitionError::NotLeader`].
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +76,7 @@ impl<'a> LeaderLog<'a> {
     pub(super) fn inspect<T>(self, read: impl FnOnce(&Log, &Leader, Now) -> T) -> Result<T, PartitionError> {
         let now = self.partition.services.now();
         let mut state = self.partition.lock();
-        let (log, leader) = state.running()?.serving_leader(&self.partition.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         if self.epoch != leader.leader_epoch() {
             return Err(PartitionError::NotLeader);
         }

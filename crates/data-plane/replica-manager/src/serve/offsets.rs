@@ -79,7 +79,7 @@ impl Partition {
         let is_start_unknown = state.awaits_tier_search(self);
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
-        let (log, leader) = running.serving_leader(&self.services, now)?;
+        let (log, leader) = running.serving_leader(&self.services.session, now)?;
         let spec = match spec {
             OffsetSpec::Earliest | OffsetSpec::Since(_) | OffsetSpec::MaxTimestamp if is_start_unknown => {
                 return Err(PartitionError::OffsetNotAvailable);
@@ -205,7 +205,7 @@ impl Partition {
         let mut state = self.lock();
         let running = state.running()?;
         running.replica.check_epoch(leader_epoch)?;
-        let (log, leader) = running.serving_leader(&self.services, now)?;
+        let (log, leader) = running.serving_leader(&self.services.session, now)?;
         Ok(leader.end_of_epoch(requested, &LogView(log)))
     }
 
@@ -229,7 +229,7 @@ impl Partition {
         let tier = state.desired.tier().with_storage(self.services.tier.reader().is_some());
         let is_start_unknown = state.awaits_tier_search(self);
         let running = state.running()?;
-        let (log, leader) = running.serving_leader(&self.services, now)?;
+        let (log, leader) = running.serving_leader(&self.services.session, now)?;
         let high_watermark = leader.high_watermark();
         let before = before.unwrap_or(high_watermark);
         let log_start = tier.log_start(log.log_start());

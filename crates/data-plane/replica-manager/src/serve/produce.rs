@@ -78,12 +78,17 @@ impl Partition {
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
         let producer = producer_of(&batch).filter(|_| is_client);
         if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request())
-            && running.serving_leader(&self.services, now).is_ok()
+            && running.serving_leader(&self.services.session, now).is_ok()
         {
             let Running { log, producers, .. } = &mut *running;
-            producers.admit(&self.services.producers, log, producer, &current_client(), now.monotonic_ms)?;
+            let client = current_client();
+            // With a guard, the coordinator has confirmed that the id belongs to this client.
+            if guard.is_none() {
+                producers.check_user(producer.id, &client.0)?;
+            }
+            producers.admit(&self.services.producers, log, producer, &client, now.monotonic_ms)?;
         }
-        let (log, leader) = running.serving_leader(&self.services, now)?;
+        let (log, leader) = running.serving_leader(&self.services.session, now)?;
         if epoch.is_some_and(|epoch| epoch != leader.leader_epoch()) {
             return Err(PartitionError::NotLeader);
         }

@@ -177,7 +177,7 @@ impl SchemaCheck<'_> {
         }
         // Only the leader can know that the batch is not a retry.
         let running = state.running().map_err(PartitionError::before_append)?;
-        let (log, _) = running.serving_leader(&partition.services, now)?;
+        let (log, _) = running.serving_leader(&partition.services.session, now)?;
         if log.has_batch(&prepared.batch) {
             return Ok(Vec::new());
         }

@@ -44,7 +44,7 @@ impl Partition {
         let now = self.services.now();
         let mut state = self.lock();
         let running = state.running()?;
-        let serving = running.serving_leader(&self.services, now).map(drop);
+        let serving = running.serving_leader(&self.services.session, now).map(drop);
         let Running { log, producers, .. } = running;
         let pools = &self.services.producers;
         producers.update(pools, log);
@@ -61,7 +61,10 @@ impl Partition {
                 let guard = log.transaction_guard(producer, version);
                 let client = current_client();
                 pools.admit_transaction(&client)?;
-                producers.admit(pools, log, producer, &client, now.monotonic_ms)?;
+                // The id of another user passes to this one only after the coordinator's check.
+                if producers.check_user(producer.id, &client.0).is_ok() {
+                    producers.admit(pools, log, producer, &client, now.monotonic_ms)?;
+                }
                 Ok(Some(guard))
             }
             Err(error) => {
@@ -88,7 +91,7 @@ impl Partition {
     ) -> Result<Option<PendingAck>, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
-        let (log, leader) = state.running()?.serving_leader(&self.services, now)?;
+        let (log, leader) = state.running()?.serving_leader(&self.services.session, now)?;
         if epoch.is_some_and(|epoch| epoch != leader.leader_epoch()) {
             return Err(PartitionError::NotLeader);
         }
@@ -142,7 +145,7 @@ impl Partition {
     fn is_in_transaction(&self, producer: ProducerId) -> Result<bool, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
-        let (log, _) = state.running()?.serving_leader(&self.services, now)?;
+        let (log, _) = state.running()?.serving_leader(&self.services.session, now)?;
         Ok(log.is_in_transaction(producer))
     }
 }

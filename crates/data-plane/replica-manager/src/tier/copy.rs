@@ -9,7 +9,7 @@ use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage};
 use metadata_client::{CallError, MetadataClient, api};
 use metadata_core::command::TierChange;
 use object_storage::{ObjectStorage, StorageError};
-use runtime::{TaskKind, Tasks, blocking, budget::memory_headroom};
+use runtime::{TaskKind, Tasks, blocking, memory::MemoryShare};
 use tiered_storage::{PointerStore, PublishError, TierError, TierReader, TierWriter};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -18,9 +18,6 @@ use super::{
     tiers::{TierProgress, Tiers},
 };
 use crate::{Partitions, partition::Partition};
-
-/// The number of partitions whose records are copied at the same time.
-const COPIES_MAX: usize = 4;
 
 /// The memory that one copy uses: a part of its object, and the records that are read for it.
 const COPY_BYTES: usize = 24 << 20;
@@ -110,7 +107,7 @@ impl TieredStorage {
     async fn check(&self, partitions: Vec<Arc<Partition>>, rounds_max: usize) {
         let checks = stream::iter(partitions);
         let check = |partition| self.check_partition(partition, rounds_max);
-        checks.for_each_concurrent((memory_headroom() / 16 / COPY_BYTES).clamp(1, COPIES_MAX), check).await;
+        checks.for_each_concurrent(MemoryShare::TierUploads.count(COPY_BYTES), check).await;
     }
 
     async fn check_partition(&self, partition: Arc<Partition>, rounds_max: usize) {

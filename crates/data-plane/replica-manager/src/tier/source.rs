@@ -88,7 +88,7 @@ impl Tiers {
         // The object store may end up holding the only copy of the records.
         let has_disk = state.data_dir_failure.is_none();
         let running = state.running().ok()?;
-        let (log, leader) = running.serving_leader(&partition.services, now).ok()?;
+        let (log, leader) = running.serving_leader(&partition.services.session, now).ok()?;
         let leader_epoch = leader.leader_epoch();
         if let Some(pointer) = progress.published_in(leader_epoch) {
             tier.pointer = Some(pointer);

@@ -1,12 +1,9 @@
 //! `POST /api/v1/groups/{group}/offsets`: resets the offsets of a group without members. By
 //! default, this is a dry run. The response shows the result for each partition in both cases.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
 
-use access::{Operation, ResourceType};
+use access::Operation;
 use auth::Permissions;
 use axum::{
     Json,
@@ -14,45 +11,13 @@ use axum::{
     http::request::Parts,
     response::{IntoResponse, Response},
 };
-use common::{Offset, PartitionId, TopicId, TopicName};
-use coordinator::{
-    GroupState, GroupType,
-    api::{ConvertToShareGroup, FetchedTopic, OffsetCommit, OffsetCommitPartition, OffsetCommitTopic},
-    share_records::SharedTopic,
-};
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use http_api::{
-    ErrorCode, Problem,
-    groups::{ResetGroupRequest, ResetGroupResponse, ResetPartition, ResetTo, ResetTopic},
-    paths,
-};
+use group_service::{requests, reset_group};
+use http_api::groups::{ResetGroupRequest, ResetGroupResponse};
 use http_server::{AuditNote, JsonBody, NoQueryParams, PathParams, ProblemResponse};
-use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition};
-use record_service::{LogBounds, problems};
-use tokio::time::Instant;
 
-use super::{describe::load_group, requests, shared_offsets};
 use crate::{context::Context, forward::CoordinatorRequest};
 
-/// Reset the offsets of a group
-///
-/// The group must not have members. Unless `dryRun` is `false`, nothing is changed and the response
-/// previews the result.
-#[utoipa::path(
-    post,
-    path = paths::GROUP_OFFSETS,
-    tag = "groups",
-    operation_id = "resetGroup",
-    params(("group" = String, Path, description = "The group's id")),
-    request_body = ResetGroupRequest,
-    responses(
-        (status = 200, body = ResetGroupResponse),
-        (status = 404, description = "The group, topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The group has members or pending dead letters", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "The coordinator or a leader is not available; nothing was changed", body = Problem, content_type = "application/problem+json"),
-        (status = 504, description = "The coordinator failed; the offsets may or may not have been changed", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `RESET_GROUP`.
 pub(crate) async fn reset(
     State(context): State<Arc<Context>>,
     PathParams(group_id): PathParams<String>,
@@ -71,215 +36,16 @@ pub(crate) async fn reset(
     }
     if request.topics.is_some() {
         // A reset can create the group, which may be the first one in the cluster.
-        requests::ensure_topic(&context).await?;
+        requests::ensure_topic(&context.group_service).await?;
     }
     let coordinator_request = CoordinatorRequest::for_group(&context, &group_id, &received)
         .with_json(&request)
         .non_idempotent(!request.dry_run);
     let local = || async {
-        let ResetPlan { mut partitions, is_share_group } = plan(&context, &group_id, &request).await?;
-        // Without `topics`, the group can have offsets in topics that the user may not see.
-        partitions.retain(|partition| permissions.sees(ResourceType::Topic, &partition.topic));
-        for partition in &partitions {
-            permissions.require_topic(Operation::Read, &partition.topic)?;
-        }
-        if !request.dry_run && is_share_group {
-            reset_share_group(&context, &group_id, &partitions).await?;
-        } else if !request.dry_run {
-            commit(&context, &group_id, &partitions).await?;
-        }
+        let partitions = reset_group(&context.group_service, &permissions, &group_id, &request).await?;
         let group_id = group_id.clone();
         let dry_run = request.dry_run;
         Ok(Json(ResetGroupResponse { group_id, dry_run, partitions }).into_response())
     };
     Ok(coordinator_request.run(local).await?)
-}
-
-/// The new offsets of a group.
-struct ResetPlan {
-    partitions: Vec<ResetPartition>,
-    is_share_group: bool,
-}
-
-/// Computes the new offset of each partition.
-async fn plan(context: &Context, group_id: &str, request: &ResetGroupRequest) -> Result<ResetPlan, Problem> {
-    let (state, mut committed, is_share_group) = match load_group(context, group_id).await {
-        Ok((group, committed)) => {
-            (group.state, committed_offsets(committed), group.group_type == GroupType::Share)
-        }
-        Err(problem) if problem.code == ErrorCode::UnknownGroup && request.topics.is_some() => {
-            (GroupState::Empty, BTreeMap::new(), false)
-        }
-        Err(problem) => return Err(problem),
-    };
-    if state != GroupState::Empty {
-        return Err(requests::not_empty(group_id));
-    }
-    if is_share_group {
-        let group = shared_offsets::load_share_group(context, group_id).await?;
-        committed = shared_offsets::next_offsets(context, group_id, &group.topics).await?;
-    }
-    let partitions = match &request.topics {
-        None => committed.keys().cloned().collect(),
-        Some(topics) => requested_partitions(context, topics)?,
-    };
-    let bounds = context.records.log_bounds(IsolationLevel::ReadUncommitted, &partitions).await;
-    let offsets_at_time = offsets_at_time(context, request.to, &partitions).await?;
-    let mut planned = Vec::with_capacity(partitions.len());
-    for partition in partitions {
-        let from = committed.get(&partition).copied();
-        let to = new_offset(request.to, &partition, from, &bounds, &offsets_at_time)?;
-        let change = from.map(|from| to.saturating_sub(from));
-        let topic = partition.topic;
-        let partition = partition.partition.0;
-        planned.push(ResetPartition { topic, partition, from, to, change });
-    }
-    Ok(ResetPlan { partitions: planned, is_share_group })
-}
-
-pub(super) fn committed_offsets(committed: Vec<FetchedTopic>) -> BTreeMap<TopicPartition, i64> {
-    let mut offsets = BTreeMap::new();
-    for topic in committed {
-        for partition in topic.partitions {
-            if let Ok(Some(value)) = partition.result {
-                let key = TopicPartition::new(topic.name.as_str(), PartitionId(partition.partition));
-                offsets.insert(key, value.offset.0);
-            }
-        }
-    }
-    offsets
-}
-
-/// Returns the partitions in the request, or an error if one of them does not exist.
-fn requested_partitions(context: &Context, topics: &[ResetTopic]) -> Result<Vec<TopicPartition>, Problem> {
-    let mut partitions = BTreeSet::new();
-    let mut complete_topics = BTreeSet::new();
-    for topic in topics {
-        let name = topic.topic.as_str();
-        let count = context.image.read(|state| state.topic(name).map(|topic| topic.partitions.len()));
-        let count = count.ok_or_else(|| problems::unknown_topic(name))?;
-        let ids = 0..i32::try_from(count).unwrap_or(i32::MAX);
-        let partition = |id| TopicPartition::new(name, PartitionId(id));
-        match &topic.partitions {
-            // Add each complete topic only once, even if the request contains it several times.
-            None if complete_topics.insert(name) => partitions.extend(ids.map(partition)),
-            None => {}
-            Some(requested) => {
-                if let Some(id) = requested.iter().find(|id| !ids.contains(id)) {
-                    return Err(problems::unknown_partition(name, PartitionId(*id), count));
-                }
-                partitions.extend(requested.iter().copied().map(partition));
-            }
-        }
-    }
-    Ok(partitions.into_iter().collect())
-}
-
-type OffsetsAtTime = BTreeMap<TopicPartition, Option<Offset>>;
-
-/// For a reset to a time, returns the first offset at or after that time in each partition.
-async fn offsets_at_time(
-    context: &Context,
-    to: ResetTo,
-    partitions: &[TopicPartition],
-) -> Result<OffsetsAtTime, Problem> {
-    let ResetTo::Timestamp(time_ms) = to else { return Ok(OffsetsAtTime::new()) };
-    let specs = partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Timestamp(time_ms)));
-    Ok(context
-        .records
-        .cluster()?
-        .offsets_within(IsolationLevel::ReadUncommitted, specs, record_service::LEADER_TIMEOUT)
-        .await)
-}
-
-fn new_offset(
-    to: ResetTo,
-    partition: &TopicPartition,
-    from: Option<i64>,
-    bounds: &LogBounds,
-    offsets_at_time: &OffsetsAtTime,
-) -> Result<i64, Problem> {
-    let unreachable = || {
-        let TopicPartition { topic, partition } = partition;
-        let detail = format!("the leader of {topic}-{partition} is not responding");
-        Problem::new(ErrorCode::LeaderUnreachable, detail)
-    };
-    let (start, end) = *bounds.get(partition).ok_or_else(unreachable)?;
-    Ok(match to {
-        ResetTo::Earliest => start,
-        ResetTo::Latest => end,
-        ResetTo::Timestamp(_) => {
-            offsets_at_time.get(partition).ok_or_else(unreachable)?.map_or(end, |offset| offset.0)
-        }
-        ResetTo::Offset(offset) => offset.clamp(start, end),
-        ResetTo::Shift(by) => from.unwrap_or(start).saturating_add(by).clamp(start, end),
-    })
-}
-
-async fn commit(context: &Context, group_id: &str, partitions: &[ResetPartition]) -> Result<(), Problem> {
-    let mut topics: BTreeMap<&str, Vec<OffsetCommitPartition>> = BTreeMap::new();
-    for partition in partitions {
-        topics.entry(partition.topic.as_str()).or_default().push(OffsetCommitPartition {
-            partition: partition.partition,
-            offset: Offset(partition.to),
-            leader_epoch: -1,
-            metadata: String::new(),
-        });
-    }
-    let topic = |(name, partitions): (&str, Vec<OffsetCommitPartition>)| {
-        let topic_id = context.image.read(|state| state.topic(name).map(|topic| topic.topic_id));
-        Some(OffsetCommitTopic { name: TopicName::new(name).ok()?, topic_id, partitions })
-    };
-    let commit = OffsetCommit {
-        group_id: group_id.into(),
-        member_id: "".into(),
-        group_instance_id: None,
-        generation_id_or_member_epoch: -1,
-        supports_member_epochs: true,
-        retention_time_ms: None,
-        topics: topics.into_iter().filter_map(topic).collect(),
-    };
-    let committed = requests::change_group(context, group_id, commit).await?;
-    let results = committed.into_iter().flat_map(|topic| topic.partitions).map(|partition| partition.result);
-    results.collect::<Result<(), _>>().map_err(|error| requests::from_group_error(group_id, &error))
-}
-
-/// Resets the offsets of a share group. This invalidates all leases in these partitions.
-async fn reset_share_group(
-    context: &Context,
-    group_id: &str,
-    partitions: &[ResetPartition],
-) -> Result<(), Problem> {
-    let mut topics: BTreeMap<&str, SharedTopic> = BTreeMap::new();
-    for partition in partitions {
-        let topic = context.image.read(|state| state.topic(&partition.topic).cloned());
-        let topic = topic.ok_or_else(|| problems::unknown_topic(&partition.topic))?;
-        let topic_id = topic.topic_id;
-        let name = topic.topic_name.clone();
-        let none = SharedTopic { topic_id, name, partitions: Vec::new(), added: Vec::new() };
-        topics.entry(&partition.topic).or_insert(none).partitions.push(partition.partition);
-    }
-    let deadline = Instant::now() + shared_offsets::OWNER_TIMEOUT;
-    let added: Vec<SharedTopic> = topics.values().cloned().collect();
-    shared_offsets::check_no_pending_letters(context, group_id, &added, deadline).await?;
-    // Store the partition list first, so that every stored offset can later be found and deleted.
-    let add = ConvertToShareGroup { group_id: group_id.into(), topics: added };
-    requests::change_group(context, group_id, add).await?;
-    let target = |partition: &ResetPartition| {
-        let topic_id = topics.get(partition.topic.as_str())?.topic_id;
-        Some((topic_id, PartitionId(partition.partition), Offset(partition.to)))
-    };
-    let targets: Vec<(TopicId, PartitionId, Offset)> = partitions.iter().filter_map(target).collect();
-    let resets = stream::iter(targets).map(|(topic_id, id, offset)| async move {
-        let reset = context
-            .shares
-            .reset_share_offset(group_id, topic_id, id, offset, deadline, &requests::requester())
-            .await;
-        reset.map_err(|code| {
-            let detail =
-                format!("the offsets of group `{group_id}` may or may not have been changed: {code}");
-            Problem::new(ErrorCode::CommitUnknown, detail).with("groupId", group_id)
-        })
-    });
-    resets.buffer_unordered(shared_offsets::CONCURRENT_REQUESTS).try_collect().await
 }

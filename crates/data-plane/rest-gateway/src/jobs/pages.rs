@@ -8,17 +8,8 @@ use axum::{
 };
 use futures_util::{StreamExt as _, future::BoxFuture, stream};
 use http_api::Problem;
+use queues::api::page::Page;
 use serde::Serialize;
-
-/// The number of queues or schedules that are read together.
-pub(super) const PAGE_ITEMS: usize = 1_000;
-
-/// A part of a list.
-pub(super) struct Page<T, C> {
-    pub(super) items: Vec<T>,
-    /// The name after which the next page starts. `None` on the last page.
-    pub(super) next: Option<C>,
-}
 
 /// Responds with the `first` page and all that follow it. If one of them cannot be read, the
 /// connection is closed, so that the client does not take the list for complete.

@@ -12,22 +12,18 @@ use axum::{
 };
 use bytes::Bytes;
 use common::TopicName;
-use coordinator::{
-    jobs as state,
-    jobs::{JobBody, JobLease, ReturnJobs, StopWaiting, TakeJobs},
-};
-use http_api::{
-    Problem, paths,
-    queues::{JOBS_MAX, LEASE_MS, TakeRequest, TakeResponse},
-    records::WAIT_MS_MAX,
-};
+use http_api::queues::{TakeRequest, TakeResponse};
 use http_server::{NoQueryParams, OptionalJsonBody, PathParams, ProblemResponse};
-use queues::{check_lease, problems::check_range, requests};
+use jobs as state;
+use jobs::{JobBody, JobLease};
+use queues::api::{
+    convert::taken_job,
+    take::{check_take, take_jobs},
+};
 use runtime::{clock, connections::current_client};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::convert::taken_job;
 use crate::{
     context::Context,
     forward::{CoordinatorRequest, work_owner},
@@ -36,23 +32,7 @@ use crate::{
 /// Jobs up to this total size are converted to JSON on the current thread, in bytes.
 const SMALL_BYTES: usize = 256 << 10;
 
-/// Take jobs
-///
-/// The jobs are leased for `leaseMs`. Acknowledge them before the lease expires; otherwise, other
-/// workers can take them.
-#[utoipa::path(
-    post,
-    path = paths::TAKE_JOBS,
-    tag = "jobs",
-    operation_id = "takeJobs",
-    params(("queue" = String, Path, description = "The queue")),
-    request_body = Option<TakeRequest>,
-    responses(
-        (status = 200, body = TakeResponse, description = "The jobs, or none after `maxWaitMs`"),
-        (status = 404, description = "The queue does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "The owner of the queue is not available", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `TAKE_JOBS`.
 pub(crate) async fn take(
     State(context): State<Arc<Context>>,
     PathParams(queue): PathParams<TopicName>,
@@ -62,10 +42,7 @@ pub(crate) async fn take(
     OptionalJsonBody(request): OptionalJsonBody<TakeRequest>,
 ) -> Result<Response, ProblemResponse> {
     let request = request.unwrap_or_default();
-    check_range("maxJobs", request.max_jobs, 1..=JOBS_MAX)?;
-    check_range("maxWaitMs", request.max_wait_ms, 0..=WAIT_MS_MAX)?;
-    check_range("leaseMs", request.lease_ms, LEASE_MS)?;
-    request.lease.map_or(Ok(()), check_lease)?;
+    check_take(&request)?;
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms);
     // All attempts use the same lease. If a response is lost, the retry returns the same jobs.
     let lease = JobLease(request.lease.unwrap_or_else(Uuid::new_v4));
@@ -78,19 +55,8 @@ pub(crate) async fn take(
     let queue_request =
         CoordinatorRequest::for_queue(&context, &queue, &received).with_body(forwarded).wait_until(deadline);
     let local = || async {
-        let take = TakeJobs {
-            queue: queue.clone(),
-            lease,
-            jobs_max: request.max_jobs,
-            lease_ms: request.lease_ms,
-            waits: Instant::now() < deadline,
-            deliver_to: None,
-            partitions: None,
-        };
-        let guard = ReturnGuard { context: &context, queue: &queue, lease: Some(lease) };
-        let jobs =
-            requests::wait_for_jobs(&context.jobs, work_owner(&context, &received), &queue, take, deadline)
-                .await?;
+        let worker = work_owner(&context, &received);
+        let (jobs, guard) = take_jobs(&context.jobs, worker, &queue, &request, lease, deadline).await?;
         let build = || Json(response(lease, &jobs)).into_response();
         let built = if is_large(&jobs) {
             let thread = context.job_responses.thread_of(&current_client().0);
@@ -123,33 +89,6 @@ fn response(lease: JobLease, jobs: &[state::TakenJob]) -> TakeResponse {
         lease: (!jobs.is_empty()).then_some(lease.0),
         lease_ends_at: jobs.iter().map(|job| job.lease_ends_ms).min(),
         jobs: jobs.iter().map(taken_job).collect(),
-    }
-}
-
-/// Releases the jobs if the worker disconnects before the response is built. The attempts are not
-/// counted.
-struct ReturnGuard<'a> {
-    context: &'a Context,
-    queue: &'a TopicName,
-    lease: Option<JobLease>,
-}
-
-impl ReturnGuard<'_> {
-    /// Disarms the guard, because the jobs can now reach the worker.
-    fn disarm(mut self) {
-        self.lease = None;
-    }
-}
-
-impl Drop for ReturnGuard<'_> {
-    fn drop(&mut self) {
-        let Some(lease) = self.lease else { return };
-        // The owner processes these after the take request, because they use the same channel.
-        // While its partition is not accepting writes, it can only end the wait.
-        let queues = &self.context.jobs.queues;
-        let queue = self.queue;
-        queues.send(queue.as_str(), StopWaiting { queue: queue.clone(), lease });
-        queues.send(queue.as_str(), ReturnJobs { queue: queue.clone(), lease });
     }
 }
 

@@ -1,46 +1,28 @@
 //! Bulk requests with one record per line and any number of lines. Records are read, written and
 //! dropped one by one.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::time::Duration;
 
 use access::Operation;
 use auth::Permissions;
 use bytes::{Bytes, BytesMut};
-use common::{PartitionId, Topic};
+use common::Topic;
 use http_api::{
     ErrorCode, Problem,
-    records::{
-        Acks, BulkPartition, BulkProblem, BulkProduceResponse, NewRecord, RecordOutcome, WrittenRecord,
-    },
+    records::{BulkProduceResponse, NewRecord},
 };
 use http_server::{BodyReader, BodyTransfer};
-use record_service::RecordService;
+use record_service::bulk::BulkWrite;
+use schemas::RecordEncoder;
 use tokio::time::Instant;
 
-use super::{
-    produce::PendingRecord,
-    schemas::{self, RecordEncoder},
-};
 use crate::context::Context;
 
 /// Maximum length of a line in bytes.
 const LINE_BYTES_MAX: usize = 4 << 20;
 
-/// Maximum number of records awaiting acknowledgement.
-const PENDING_RECORDS_MAX: usize = 4_096;
-
-/// After this many records, records without a key switch to another partition, and failed leaders
-/// are tried again.
-const ROTATION_RECORDS: u64 = 500;
-
 /// The interval at which the client's permission is rechecked.
 const PERMISSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Maximum number of problems in the response. Further ones are only counted.
-const PROBLEMS_MAX: usize = 100;
 
 /// Writes every line of `body` with `acks=all`. An invalid line is reported as a problem. If the
 /// body ends unexpectedly, all complete lines are written. The request is aborted if the client
@@ -51,111 +33,41 @@ pub(super) async fn write(
     permissions: &Permissions,
     body: BodyTransfer,
 ) -> Result<BulkProduceResponse, Problem> {
-    let gateway = &*context.records;
-    let mut encoder = RecordEncoder::new(context, permissions);
+    let mut encoder = RecordEncoder::new(&context.records, &context.schema_cache, permissions);
     let mut lines = LineReader::new(body);
-    let mut bulk = Bulk::default();
-    let mut default_partition = gateway.next_partition(topic);
-    let mut admissions = gateway.admissions();
+    let mut bulk = BulkWrite::new(&context.records, topic);
     let mut checked_at = Instant::now();
     while let Some(line) = lines.next().await {
-        let line = match line {
-            Ok(line) => line,
-            Err(problem) => {
-                bulk.response.records += 1;
-                bulk.add_problem(bulk.response.records, problem);
-                break;
+        let line = line.and_then(|line| {
+            if checked_at.elapsed() >= PERMISSION_CHECK_INTERVAL {
+                permissions.require_topic(Operation::Write, topic.topic_name.as_str())?;
+                checked_at = Instant::now();
             }
+            Ok(line)
+        });
+        let record = match line {
+            Ok(line) => prepare(topic, &mut encoder, &line).await,
+            Err(problem) => Err(problem),
         };
-        bulk.response.records += 1;
-        let number = bulk.response.records;
-        if checked_at.elapsed() >= PERMISSION_CHECK_INTERVAL {
-            if let Err(problem) = permissions.require_topic(Operation::Write, topic.topic_name.as_str()) {
-                bulk.add_problem(number, problem);
-                break;
-            }
-            checked_at = Instant::now();
-        }
-        if number.is_multiple_of(ROTATION_RECORDS) {
-            default_partition = gateway.next_partition(topic);
-            admissions.renew();
-        }
-        let pending = match prepare(context, topic, &mut encoder, &line).await {
-            Ok(record) => {
-                PendingRecord::send(gateway, &mut admissions, topic, &record, default_partition, Acks::All)
-                    .await
-            }
-            Err(problem) if problem.code == ErrorCode::InvalidRecord => Err(problem),
+        match record {
+            Ok(record) => bulk.send(record).await,
+            Err(problem) if problem.code == ErrorCode::InvalidRecord => bulk.reject(problem),
             Err(problem) => {
-                bulk.add_problem(number, problem);
+                bulk.reject(problem);
                 break;
             }
-        };
-        match pending {
-            Ok(record) => bulk.pending.push_back((number, record)),
-            Err(problem) => bulk.add_problem(number, problem),
-        }
-        if bulk.pending.len() >= PENDING_RECORDS_MAX {
-            bulk.finish_one(gateway).await;
         }
     }
-    while !bulk.pending.is_empty() {
-        bulk.finish_one(gateway).await;
-    }
-    bulk.response.partitions = bulk.partitions.into_values().collect();
-    Ok(bulk.response)
+    Ok(bulk.finish().await)
 }
 
 /// Parses, encodes and validates a line.
-async fn prepare(
-    context: &Context,
-    topic: &Topic,
-    encoder: &mut RecordEncoder<'_>,
-    line: &[u8],
-) -> Result<NewRecord, Problem> {
+async fn prepare(topic: &Topic, encoder: &mut RecordEncoder<'_>, line: &[u8]) -> Result<NewRecord, Problem> {
     let parsed = serde_json::from_slice(line);
     let mut record = parsed.map_err(|error| Problem::new(ErrorCode::InvalidRecord, error.to_string()))?;
     encoder.encode(std::slice::from_mut(&mut record), &[None, None]).await?;
-    schemas::validate(context, topic, std::slice::from_ref(&record), &encoder.allowance).await?;
+    encoder.validate(topic, std::slice::from_ref(&record)).await?;
     Ok(record)
-}
-
-#[derive(Default)]
-struct Bulk {
-    response: BulkProduceResponse,
-    partitions: BTreeMap<PartitionId, BulkPartition>,
-    pending: VecDeque<(u64, PendingRecord)>,
-}
-
-impl Bulk {
-    async fn finish_one(&mut self, gateway: &RecordService) {
-        let Some((line, record)) = self.pending.pop_front() else { return };
-        match record.outcome(gateway).await {
-            RecordOutcome::Written(written) => self.add_written(&written),
-            RecordOutcome::Problem { problem } => self.add_problem(line, *problem),
-        }
-    }
-
-    fn add_written(&mut self, written: &WrittenRecord) {
-        self.response.written += 1;
-        let partition = self.partitions.entry(written.partition).or_insert(BulkPartition {
-            partition: written.partition,
-            written: 0,
-            first_offset: written.offset,
-            last_offset: written.offset,
-        });
-        partition.written += 1;
-        partition.first_offset = partition.first_offset.min(written.offset).or(written.offset);
-        partition.last_offset = partition.last_offset.max(written.offset);
-    }
-
-    fn add_problem(&mut self, line: u64, problem: Problem) {
-        if self.response.problems.len() < PROBLEMS_MAX {
-            self.response.problems.push(BulkProblem { line, problem });
-        } else {
-            self.response.problems_left_out += 1;
-        }
-    }
 }
 
 /// Reads the lines of a body and skips empty ones.

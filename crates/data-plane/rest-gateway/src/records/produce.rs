@@ -9,55 +9,24 @@ use axum::{
     http::{HeaderMap, header},
     response::{IntoResponse as _, Response},
 };
-use common::{BrokerId, PartitionId, Topic};
+use common::Topic;
 use http_api::{
     ErrorCode, Problem, headers,
-    records::{Acks, BulkProduceResponse, NewRecord, ProduceRequest, RecordOutcome, WrittenRecord},
+    records::{Acks, ProduceRequest, RecordOutcome},
 };
 use http_server::{BodyReader, NoQueryParams, PathParams, ProblemResponse};
-use kafka_client::{Delivery, ProduceError, producer::estimate_size};
 use record_service::{
-    Admissions, RecordService,
-    decoded_record::DecodedRecord,
     idempotent::{self, ProducerIdentity},
-    problems::{self, DESCRIBED_PROBLEMS_MAX, ProblemLimit},
+    problems::DESCRIBED_PROBLEMS_MAX,
+    produce::write_records,
 };
+use schemas::RecordEncoder;
 use uuid::Uuid;
 
-use super::{
-    bulk, request_body,
-    schemas::{self, RecordEncoder},
-};
+use super::{bulk, request_body};
 use crate::context::Context;
 
-/// Write records
-///
-/// With `Content-Type: application/x-ndjson`, each line is a record, and the response is a summary.
-#[utoipa::path(
-    post,
-    path = http_api::paths::RECORDS,
-    tag = "records",
-    operation_id = "produce",
-    params(
-        ("topic" = String, Path, description = "The topic"),
-        ("Idempotency-Key" = Option<String>, Header, description = "A UUID. If you repeat the request with the same key, its records are written only once."),
-    ),
-    request_body(content(
-        (ProduceRequest = "application/json"),
-        (NewRecord = "application/x-ndjson"),
-    )),
-    responses(
-        (status = 200, description = "The result of each record, in the same order", content(
-            (Vec<RecordOutcome> = "application/json"),
-            (BulkProduceResponse = "application/json"),
-        )),
-        (status = 400, description = "Invalid records", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "The topic does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 413, description = "Body or record too large", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "Nothing was written", body = Problem, content_type = "application/problem+json"),
-        (status = 504, description = "Records may or may not have been written", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `PRODUCE`.
 pub(crate) async fn produce(
     State(context): State<Arc<Context>>,
     PathParams(topic): PathParams<String>,
@@ -99,14 +68,14 @@ async fn produce_json(
         return Err(unsupported_key("a request without `acks: all`").into());
     }
     let identity = idempotency_key.map(|key| ProducerIdentity::of_request(key, topic, &records));
-    let mut encoder = RecordEncoder::new(context, permissions);
+    let mut encoder = RecordEncoder::new(&context.records, &context.schema_cache, permissions);
     encoder.encode(&mut records, &[key_schema, value_schema]).await?;
     // These batches are not shared. Only their leaders know if they are retries, which always pass.
     if let Some(identity) = identity {
         return respond(idempotent::write(&context.records, topic, &records, identity).await);
     }
-    schemas::validate(context, topic, &records, &encoder.allowance).await?;
-    respond(write(&context.records, topic, &records, acks).await)
+    encoder.validate(topic, &records).await?;
+    respond(write_records(&context.records, topic, &records, acks).await)
 }
 
 pub(super) fn unsupported_key(request: &str) -> Problem {
@@ -142,100 +111,6 @@ fn respond(outcomes: Vec<RecordOutcome>) -> Result<Response, ProblemResponse> {
     }
 }
 
-/// Writes records. Order is preserved within each partition.
-async fn write(
-    gateway: &RecordService,
-    topic: &Topic,
-    records: &[NewRecord],
-    acks: Acks,
-) -> Vec<RecordOutcome> {
-    let default_partition = gateway.next_partition(topic);
-    let mut admissions = gateway.admissions();
-    let mut pending = Vec::with_capacity(records.len());
-    let mut limit = ProblemLimit::default();
-    for record in records {
-        let sent =
-            PendingRecord::send(gateway, &mut admissions, topic, record, default_partition, acks).await;
-        pending.push(sent.map_err(|problem| limit.apply(problem)));
-    }
-    // A new count, so that the first problem in the order of the records has a description.
-    let mut limit = ProblemLimit::default();
-    let mut outcomes = Vec::with_capacity(pending.len());
-    for record in pending {
-        outcomes.push(match record {
-            Ok(record) => match record.outcome(gateway).await {
-                RecordOutcome::Problem { problem } => {
-                    RecordOutcome::Problem { problem: Box::new(limit.apply(*problem)) }
-                }
-                written @ RecordOutcome::Written(_) => written,
-            },
-            Err(problem) => RecordOutcome::Problem { problem: Box::new(problem) },
-        });
-    }
-    outcomes
-}
-
-/// A record that was sent and is awaiting acknowledgement.
-pub(super) struct PendingRecord {
-    delivery: Delivery,
-    leader: BrokerId,
-    /// Timestamp that consumers will see, if it is known.
-    timestamp: Option<i64>,
-}
-
-impl PendingRecord {
-    /// Sends a record. `default_partition` is for records with neither a key nor a partition.
-    pub(super) async fn send(
-        gateway: &RecordService,
-        admissions: &mut Admissions<'_>,
-        topic: &Topic,
-        record: &NewRecord,
-        default_partition: PartitionId,
-        acks: Acks,
-    ) -> Result<Self, Problem> {
-        let decoded = DecodedRecord::new(record, topic, gateway.wall_clock())?;
-        let partition = decoded.partition.unwrap_or(default_partition);
-        let leader = RecordService::leader(topic, partition)?;
-        admissions.admit(leader)?;
-        let headers = decoded.headers();
-        let record = decoded.with_headers(&headers);
-        let name = topic.topic_name.as_str();
-        let memory = admissions.buffer.reserve(estimate_size(&record)).await;
-        let delivery = admissions.producer(acks)?.send(name, Some(partition), &record).await;
-        let delivery = delivery.map_err(|error| problems::from_produce_error(&error))?;
-        delivery.hold(memory);
-        Ok(Self { delivery, leader, timestamp: decoded.visible_timestamp(topic, gateway) })
-    }
-
-    /// Waits for the acknowledgement and returns the result.
-    pub(super) async fn outcome(self, gateway: &RecordService) -> RecordOutcome {
-        match self.delivery.acked().await {
-            Ok(ack) => {
-                gateway.peers.record_response(self.leader);
-                RecordOutcome::Written(WrittenRecord {
-                    partition: ack.partition,
-                    offset: ack.offset,
-                    timestamp: self.timestamp,
-                })
-            }
-            Err(error) => {
-                match &error {
-                    ProduceError::NotWritten { code: None, .. } | ProduceError::Unknown { .. } => {
-                        gateway.peers.record_failure(self.leader)
-                    }
-                    ProduceError::NotWritten { code: Some(_), .. } | ProduceError::Refused { .. } => {
-                        gateway.peers.record_response(self.leader)
-                    }
-                    ProduceError::NoProducerId { .. }
-                    | ProduceError::TooLarge { .. }
-                    | ProduceError::Cluster(_) => {}
-                }
-                RecordOutcome::Problem { problem: Box::new(problems::from_produce_error(&error)) }
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -245,13 +120,5 @@ mod tests {
         let failed = |code| RecordOutcome::Problem { problem: Box::new(Problem::new(code, "")) };
         let outcomes = vec![failed(ErrorCode::LeaderNotAvailable), failed(ErrorCode::CommitUnknown)];
         assert_eq!(respond(outcomes).into_response().status(), 504);
-    }
-
-    #[test]
-    fn only_the_first_problems_of_a_request_have_a_description() {
-        let problem = Problem::new(ErrorCode::UnknownPartition, "no partition 9").with("partition", 9);
-        let mut limit = ProblemLimit::default();
-        assert!((0..DESCRIBED_PROBLEMS_MAX).all(|_| limit.apply(problem.clone()) == problem));
-        assert_eq!(limit.apply(problem), Problem::new(ErrorCode::UnknownPartition, ""));
     }
 }

@@ -5,7 +5,6 @@
 
 use std::{io::Write as _, sync::Arc, time::Duration};
 
-use access::{Operation, ResourceType};
 use auth::Permissions;
 use axum::{
     body::Body,
@@ -20,12 +19,16 @@ use http_api::{
 };
 use http_server::{PathParams, ProblemResponse, QueryParams};
 use metadata_client::http::HttpResponse;
-use record_service::{Peers, RecordService, condition::Condition, convert, local_read::read_local, problems};
+use record_service::{
+    Peers, RecordService, condition::Condition, convert, local_read::read_local, permissions::check_again,
+    problems,
+};
 use replica_manager::{DecompressionBusy, ReservedMemory};
 use runtime::clock;
+use schemas::page_decoder;
 use tokio::time::Instant;
 
-use super::{page_body::PageBody, page_decoder};
+use super::page_body::PageBody;
 use crate::context::Context;
 
 /// How long to retry while the leader changes.
@@ -38,28 +41,7 @@ const FORWARDED_TIMEOUT: Duration = Duration::from_millis(4_500);
 /// Pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Read records
-///
-/// If no new records are available, the request waits up to `maxWaitMs`. With
-/// `Accept: application/x-ndjson`, the response has one record per line. The headers
-/// `X-Next-Offset` and `X-High-Watermark` contain the offsets.
-#[utoipa::path(
-    get,
-    path = http_api::paths::PARTITION_RECORDS,
-    tag = "records",
-    operation_id = "readRecords",
-    params(
-        ("topic" = String, Path, description = "The topic"),
-        ("partition" = i32, Path, description = "The partition"),
-        ReadRecordsQuery,
-    ),
-    responses(
-        (status = 200, description = "The records and the next offset", body = RecordPage),
-        (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
-        (status = 416, description = "The offset does not exist; the response contains the valid range", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "The partition has no leader, or it does not respond", body = Problem, content_type = "application/problem+json"),
-    ),
-)]
+/// Handles `READ_RECORDS`.
 pub(crate) async fn read(
     State(context): State<Arc<Context>>,
     PathParams((topic, partition)): PathParams<(String, PartitionId)>,
@@ -79,7 +61,12 @@ pub(crate) async fn read(
         let started = Instant::now();
         let result = match RecordService::leader(&topic, partition) {
             Ok(leader) if leader == gateway.broker_id => {
-                let decoder = page_decoder(&context, &permissions, topic.topic_name.as_str(), query.format);
+                let decoder = page_decoder(
+                    &context.schema_cache,
+                    &permissions,
+                    topic.topic_name.as_str(),
+                    query.format,
+                );
                 let read = tokio::select! {
                     biased;
                     read = read_local(gateway, &topic, partition, &query, &filter, decoder) => read,
@@ -138,15 +125,6 @@ fn with_wait(uri: &Uri, max_wait_ms: u64) -> Uri {
     let pairs: Vec<&str> =
         pairs.map(|pair| if pair.starts_with("maxWaitMs=") { &wait } else { pair }).collect();
     format!("{}?{}", uri.path(), pairs.join("&")).parse().unwrap_or_else(|_| uri.clone())
-}
-
-/// Checks Read after the records were read. While a request waits, a topic or its records can
-/// arrive together with a DENY. Mode `report` does not count the request a second time.
-pub(super) fn check_again(permissions: &Permissions, topic: &str) -> Result<(), Problem> {
-    if permissions.with_gate(|gate| gate.sees(Operation::Read, ResourceType::Topic, topic)) {
-        return Ok(());
-    }
-    permissions.require_topic(Operation::Read, topic)
 }
 
 fn check(query: ReadRecordsQuery) -> Result<ReadRecordsQuery, Problem> {

@@ -5,14 +5,11 @@ use std::{future::Future, time::Duration};
 use axum::{extract::Request, http::request::Parts};
 use bytes::Bytes;
 use http_api::{ErrorCode, Problem};
-use http_server::{BodyReader, JsonBody, ProblemResponse};
+use http_server::{BodyReader, JsonBody, ProblemResponse, body_bytes_max};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::context::Context;
-
-/// Maximum size of a JSON body in bytes. Bulk requests with one record per line have no limit.
-const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// The memory for a record, a header or a job and its result, without the data.
 const OBJECT_BYTES: usize = 256;
@@ -53,7 +50,8 @@ pub(crate) async fn process_bytes<R, F: Future<Output = Result<R, ProblemRespons
 ) -> Result<R, ProblemResponse> {
     let (parts, body) = request.into_parts();
     let reader = BodyReader::new(&context.body_memory, &parts);
-    let Ok(read) = timeout(TRANSFER_TIMEOUT, reader.read(body, BODY_BYTES_MAX)).await else {
+    let Ok(read) = timeout(TRANSFER_TIMEOUT, reader.read(body, body_bytes_max(&parts.extensions))).await
+    else {
         let detail = format!("the body did not arrive within {} s", TRANSFER_TIMEOUT.as_secs());
         return Err(ProblemResponse::because(ErrorCode::InvalidRequest, detail));
     };

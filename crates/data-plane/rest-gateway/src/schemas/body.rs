@@ -4,17 +4,13 @@ use std::pin::pin;
 
 use axum::{body::Body, http::Method};
 use bytes::Bytes;
-use common::schemas::SCHEMA_BYTES_MAX;
-use http_api::schemas::{IMPORT_SCHEMAS_BYTES_MAX, RegistryCode, RegistryError, SchemaRequest, routes};
-use http_server::BodyReader;
+use http_server::{BodyReader, body_bytes_max};
+use registry::{RegistryCode, RegistryError, SchemaRequest};
 use runtime::{budget::Reservation, connections::current_client};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 
 use super::request::RegistryRequest;
-
-/// The largest body with a schema, in bytes. Escapes and base64 make a schema longer.
-const SCHEMA_BODY_BYTES_MAX: usize = 4 * SCHEMA_BYTES_MAX;
 
 /// The largest `metadata` or `ruleSet`, in bytes. Their parsed form can be 100 times as large.
 const TREE_BYTES_MAX: usize = 64 << 10;
@@ -33,12 +29,10 @@ pub(super) async fn read(
     request: &RegistryRequest,
     body: Body,
 ) -> Result<(Bytes, Reservation), RegistryError> {
-    let bytes_max = match request.parts.method {
-        Method::POST if request.route() == routes::IMPORT => IMPORT_SCHEMAS_BYTES_MAX,
-        Method::POST => SCHEMA_BODY_BYTES_MAX,
-        Method::PUT => BodyReader::SMALL_BYTES,
-        _ => return Ok((Bytes::new(), Reservation::default())),
-    };
+    if !matches!(request.parts.method, Method::POST | Method::PUT) {
+        return Ok((Bytes::new(), Reservation::default()));
+    }
+    let bytes_max = body_bytes_max(&request.parts.extensions);
     let mut reader = BodyReader::new(&request.context.body_memory, &request.parts);
     // Read up to the limit, because a client that is still sending can miss an early response.
     reader.length = reader.length.map(|length| length.min(bytes_max));

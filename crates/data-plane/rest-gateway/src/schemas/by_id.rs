@@ -6,11 +6,15 @@ use access::Operation::Read;
 use auth::Permissions;
 use axum::{body::Body, response::Response};
 use common::CollectTree;
-use http_api::schemas::{ContextId, RegistryError, SchemaDetails, Scope, SubjectVersion, TextForm, routes};
+use http_api::{routes::registry as rows, schemas::TextForm};
+use registry::{ContextId, RegistryError, SchemaDetails, Scope, SubjectVersion};
 use schemas::CachedSchema;
 use settings::services_json::AuthorizationMode;
 
-use super::{Reply, json, request::RegistryRequest};
+use super::{
+    reply::{Reply, json},
+    request::RegistryRequest,
+};
 
 /// Returns a schema from the cache of this broker. Each deserializer sends this request.
 pub(super) async fn schema(request: &RegistryRequest) -> Reply {
@@ -36,11 +40,11 @@ pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     if query.format != TextForm::Stored {
         schema.schema = Box::pin(cache.text(&cached, query.format)).await?.to_string();
     }
-    if request.route() == routes::ID_TEXT {
+    if request.is(&rows::GET_TEXT_BY_ID) {
         return Ok(Response::new(Body::from(schema.schema)));
     }
     // Confluent's JavaScript client expects this response to equal the registered schema.
-    if request.route() == routes::ID && !query.details {
+    if request.is(&rows::GET_BY_ID) && !query.details {
         schema.guid = None;
     }
     schema.max_id = query.fetch_max_id.then_some(details.max_id);
@@ -59,23 +63,20 @@ fn holds_on_cached(permissions: &Permissions, cached: &CachedSchema, hint: &Scop
 /// Returns the subjects, the versions or the ids that have a schema.
 pub(super) async fn uses(request: &RegistryRequest) -> Reply {
     let query = &request.query;
-    let route = request.route();
     let mut versions = find(request).await?.versions;
     versions.retain(|version| {
         // An id stays valid after a soft deletion.
-        (query.deleted || !version.deleted || route == routes::GUID_IDS)
+        (query.deleted || !version.deleted || request.is(&rows::LIST_IDS_OF_GUID))
             && request.permissions.sees_subject(&version.subject)
     });
     let versions = versions.into_iter();
-    Ok(match route {
-        routes::ID_SUBJECTS => json(&query.page(versions.map(|it| it.subject).collect_tree::<BTreeSet<_>>())),
-        routes::ID_VERSIONS => {
-            json(&query.page(versions.map(|it| SubjectVersion { subject: it.subject, version: it.version })))
-        }
-        _ => {
-            let ids = versions.map(|it| ContextId { context: it.subject.context().clone(), id: it.id });
-            json(&query.page(ids.collect_tree::<BTreeSet<_>>()))
-        }
+    Ok(if request.is(&rows::LIST_SUBJECTS_OF_ID) {
+        json(&query.page(versions.map(|it| it.subject).collect_tree::<BTreeSet<_>>()))
+    } else if request.is(&rows::LIST_VERSIONS_OF_ID) {
+        json(&query.page(versions.map(|it| SubjectVersion { subject: it.subject, version: it.version })))
+    } else {
+        let ids = versions.map(|it| ContextId { context: it.subject.context().clone(), id: it.id });
+        json(&query.page(ids.collect_tree::<BTreeSet<_>>()))
     })
 }
 

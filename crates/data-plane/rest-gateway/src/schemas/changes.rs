@@ -6,16 +6,20 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use common::schemas::RegistryMode;
-use http_api::{
-    headers,
-    schemas::{
-        ConfigUpdate, ContextName, ModeSetting, RegistryCode, RegistryError, RegistryMirror, Scope,
-        SubjectPrefix, VersionSelector,
-    },
+use http_api::headers;
+use registry::{
+    ConfigUpdate, ContextName, ModeSetting, RegistryCode, RegistryError, RegistryMirror, Scope,
+    VersionSelector,
 };
-use schemas::{Deleted, Registered};
+use schemas::Registered;
 
-use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, reads::shown, request::RegistryRequest};
+use super::{
+    body,
+    permissions::FINDINGS_HIDDEN,
+    reads::shown,
+    reply::{Reply, json},
+    request::RegistryRequest,
+};
 
 /// Adds a version. Read is enough for a schema that the subject already has.
 pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
@@ -44,8 +48,18 @@ pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
         // This passes in `report` mode.
         permissions.require_subject(Write, &subject)?;
     }
+    let sends_metadata = schema.metadata.is_some();
+    let sends_rules = schema.rule_set.is_some();
     let error = match service.register(&subject, schema, true, form).await {
-        Ok(version) => return Ok(registered(request, version)),
+        Ok(mut result) => {
+            // The version can have another author, and inherits what the request omits.
+            if !permissions.sees_subject(&subject) {
+                result.version.user = None;
+                result.version.schema.metadata.take_if(|_| !sends_metadata);
+                result.version.schema.rule_set.take_if(|_| !sends_rules);
+            }
+            return Ok(registered(request, result));
+        }
         Err(error) => error,
     };
     if let Some(report) = &error.report
@@ -93,15 +107,10 @@ pub(super) async fn delete(request: &RegistryRequest) -> Reply {
     })
 }
 
-/// Succeeds for a context without subjects. A context exists only through them.
 pub(super) async fn delete_context(request: &RegistryRequest) -> Reply {
     let context: ContextName = request.parameter("context").unwrap_or_default().parse()?;
-    let prefix = SubjectPrefix { context: Some(context.clone()), name: String::new() };
-    if request.service().subjects(&prefix, Deleted::Included).await?.is_empty() {
-        return Ok(StatusCode::NO_CONTENT.into_response());
-    }
-    let message = format!("The context {context} is not empty; delete its subjects permanently");
-    Err(RegistryError::not_permitted(message))
+    request.service().delete_context(&context).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Returns the scope of a setting or a mode, if the user may read or change it.

@@ -5,23 +5,25 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use common::BrokerId;
+use coordinator_runtime::routing::{COORDINATOR_TIMEOUT, RETRY_PAUSE, check_metadata};
 use futures_util::future::BoxFuture;
-use http_api::{
-    headers,
-    schemas::{RegistryCode, RegistryError, routes},
-};
+use http_api::headers;
 use metadata_client::RetryPolicy;
 use record_service::Peers;
+use registry::{RegistryCode, RegistryError};
 use tokio::time::{Instant, sleep};
 
-use super::{Reply, by_id, changes, reads, request::RegistryRequest};
-use crate::forward::{COORDINATOR_TIMEOUT, RETRY_PAUSE, check_metadata, read_error, relay};
+use super::{reply::Reply, request::RegistryRequest};
+use crate::forward::{read_error, relay};
 
 /// How long the owner can take to respond. A comparison waits for those of other users.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
 
+/// Processes a request and its body on the owner.
+pub(super) type OwnerHandler = for<'a> fn(&'a RegistryRequest, &'a [u8]) -> BoxFuture<'a, Reply>;
+
 /// Retries while the registry has no owner. Also returns whether there was more than one attempt.
-pub(super) async fn run(request: &RegistryRequest, body: &Bytes) -> (Reply, bool) {
+pub(super) async fn run(request: &RegistryRequest, body: &Bytes, handler: OwnerHandler) -> (Reply, bool) {
     // Only the broker that has forwarded a request can send it to a new owner.
     let is_forwarded = request.parts.headers.contains_key(headers::FORWARDED_BY);
     let deadline = Instant::now() + COORDINATOR_TIMEOUT;
@@ -29,13 +31,13 @@ pub(super) async fn run(request: &RegistryRequest, body: &Bytes) -> (Reply, bool
     loop {
         let context = &request.context;
         let owner = context.schemas.topic().coordinator_of("").filter(|id| *id != context.broker_id);
-        let reply = match (check_metadata(context), owner) {
+        let reply = match (check_metadata(&context.image), owner) {
             (Err(problem), _) => Err(problem.into()),
             (Ok(()), Some(owner)) if !is_forwarded => forward(request, body, owner).await,
             (Ok(()), Some(owner)) => {
                 Err(RegistryError::unavailable(format!("broker {owner} owns the registry")))
             }
-            (Ok(()), None) => run_here(request, body).await,
+            (Ok(()), None) => handler(request, body).await,
         };
         let is_unavailable = reply.as_ref().is_err_and(|error| error.code == RegistryCode::UNAVAILABLE);
         if !is_unavailable || is_forwarded || Instant::now() >= deadline {
@@ -43,34 +45,6 @@ pub(super) async fn run(request: &RegistryRequest, body: &Bytes) -> (Reply, bool
         }
         is_repeated = true;
         sleep(RETRY_PAUSE).await;
-    }
-}
-
-fn run_here<'a>(request: &'a RegistryRequest, body: &'a [u8]) -> BoxFuture<'a, Reply> {
-    use routes::{
-        COMPATIBILITY, CONFIG, CONTEXT, CONTEXTS, GUID_DETAILS, GUID_IDS, ID_DETAILS, ID_SUBJECTS,
-        ID_VERSIONS, IMPORT, METADATA, MIRROR, MODE, REFERENCED_BY, SCHEMAS, SCOPE_CONFIG, SCOPE_MODE,
-        SUBJECT, SUBJECTS, VERSION, VERSION_COMPATIBILITY, VERSION_TEXT, VERSIONS,
-    };
-    match (request.parts.method.as_str(), request.route()) {
-        ("POST", VERSIONS) => Box::pin(changes::register(request, body)),
-        ("POST", SUBJECT) => Box::pin(reads::look_up(request, body)),
-        ("DELETE", SUBJECT | VERSION) => Box::pin(changes::delete(request)),
-        (_, VERSION | VERSION_TEXT | METADATA) => Box::pin(reads::version(request)),
-        (_, VERSIONS) => Box::pin(reads::versions(request)),
-        (_, REFERENCED_BY) => Box::pin(reads::referenced_by(request)),
-        (_, COMPATIBILITY | VERSION_COMPATIBILITY) => Box::pin(reads::check_compatibility(request, body)),
-        (_, SUBJECTS) => Box::pin(reads::subjects(request)),
-        (_, SCHEMAS) => Box::pin(reads::schemas(request)),
-        (_, CONTEXTS) => Box::pin(reads::contexts(request)),
-        (_, ID_SUBJECTS | ID_VERSIONS | GUID_IDS) => Box::pin(by_id::uses(request)),
-        (_, ID_DETAILS | GUID_DETAILS) => Box::pin(by_id::details(request)),
-        (_, CONFIG | SCOPE_CONFIG) => Box::pin(changes::config(request, body)),
-        (_, MODE | SCOPE_MODE) => Box::pin(changes::mode(request, body)),
-        (_, CONTEXT) => Box::pin(changes::delete_context(request)),
-        (_, IMPORT) => Box::pin(changes::import(request, body)),
-        (_, MIRROR) => Box::pin(changes::mirror(request, body)),
-        _ => Box::pin(async { Err(RegistryError::new(RegistryCode::INTERNAL, "the route has no handler")) }),
     }
 }
 

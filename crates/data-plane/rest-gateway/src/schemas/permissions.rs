@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use access::Operation::Read;
 use common::schemas::{CompatibilityReport, REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaReference};
-use http_api::schemas::{RegistryError, SchemaVersion, Subject, TextForm, VersionSelector};
+use http_api::schemas::TextForm;
+use registry::{RegistryError, SchemaVersion, Subject, VersionSelector};
 
 use super::request::RegistryRequest;
 

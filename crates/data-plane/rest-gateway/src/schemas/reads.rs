@@ -5,13 +5,18 @@ use std::collections::BTreeSet;
 use access::Operation::Read;
 use axum::{body::Body, response::Response};
 use common::schemas::SchemaKey;
-use http_api::schemas::{
-    CompatibilityResult, ContextName, RegistryCode, SchemaVersion, Scope, SubjectPrefix, TextForm,
-    VersionSelector, routes,
+use http_api::{routes::registry as rows, schemas::TextForm};
+use registry::{
+    CompatibilityResult, ContextName, Deleted, RegistryCode, SchemaVersion, Scope, SubjectPrefix,
+    VersionSelector,
 };
-use schemas::Deleted;
 
-use super::{Reply, body, json, permissions::FINDINGS_HIDDEN, request::RegistryRequest};
+use super::{
+    body,
+    permissions::FINDINGS_HIDDEN,
+    reply::{Reply, json},
+    request::RegistryRequest,
+};
 
 /// Returns a version with the fields that the request asks for.
 pub(super) fn shown(request: &RegistryRequest, version: SchemaVersion) -> SchemaVersion {
@@ -42,7 +47,7 @@ pub(super) async fn version(request: &RegistryRequest) -> Reply {
         let details = service.schema(SchemaKey::Id(found.id), &Scope::Subject(subject)).await?;
         request.permissions.require_references(&details)?;
     }
-    if request.route() == routes::VERSION_TEXT {
+    if request.is(&rows::GET_VERSION_TEXT) {
         return Ok(Response::new(Body::from(found.schema.schema)));
     }
     Ok(json(&shown(request, found)))
@@ -85,7 +90,7 @@ pub(super) async fn versions(request: &RegistryRequest) -> Reply {
     let subject = request.subject()?;
     let query = &request.query;
     request.permissions.require_subject(Read, &subject)?;
-    Ok(json(&query.page(request.service().versions(&subject, Deleted::of(query)).await?)))
+    Ok(json(&query.page(request.service().versions(&subject, query.deleted_entries()).await?)))
 }
 
 pub(super) async fn referenced_by(request: &RegistryRequest) -> Reply {
@@ -118,7 +123,7 @@ pub(super) async fn referenced_by(request: &RegistryRequest) -> Reply {
 
 pub(super) async fn subjects(request: &RegistryRequest) -> Reply {
     let query = &request.query;
-    let subjects = request.service().subjects(&request.subject_prefix()?, Deleted::of(query)).await?;
+    let subjects = request.service().subjects(&request.subject_prefix()?, query.deleted_entries()).await?;
     Ok(json(&query.page(subjects.iter().filter(|subject| request.permissions.sees_subject(subject)))))
 }
 

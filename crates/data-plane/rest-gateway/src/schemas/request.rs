@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use auth::Permissions;
 use axum::{
-    extract::{FromRequestParts as _, MatchedPath, RawPathParams},
+    extract::{FromRequestParts as _, RawPathParams},
     http::request::Parts,
 };
 use common::{SchemaId, schemas::SchemaKey};
-use http_api::schemas::{
-    ContextName, RegistryCode, RegistryError, RegistryQuery, Scope, Subject, SubjectPrefix, VersionSelector,
-};
-use http_server::{RegistryTarget, parse_query};
+use http_api::{route::Route, schemas::RegistryQuery};
+use http_server::{RegistryTarget, parse_query, route_of};
+use registry::{ContextName, RegistryCode, RegistryError, Scope, Subject, SubjectPrefix, VersionSelector};
 use schemas::SchemaService;
 
 use crate::context::Context;
@@ -47,9 +46,8 @@ impl RegistryRequest {
         &self.context.schemas
     }
 
-    /// Returns the template of the route.
-    pub(super) fn route(&self) -> &str {
-        self.parts.extensions.get::<MatchedPath>().map_or("", MatchedPath::as_str)
+    pub(super) fn is(&self, route: &Route) -> bool {
+        route_of(&self.parts.extensions) == Some(route)
     }
 
     /// Returns the path and the query as the client has sent them.

@@ -6,22 +6,22 @@ use std::{
     time::Duration,
 };
 
-use common::schemas::SchemaKey;
-use http_api::schemas::{ContextName, SchemaDetails, Scope, Subject, TextForm, VersionOfSchema};
+use common::{pool::Charge, schemas::SchemaKey};
+use http_api::schemas::TextForm;
+use registry::{ContextName, JsonText, SchemaDetails, Scope, Subject, VersionOfSchema};
 use schema_formats::Schema;
 use tokio::time::Instant;
 
-use super::handle::EXPIRY_AGE;
 use crate::parse_details;
+
+/// An older entry was not in use. It is served only if the owner does not respond.
+pub(super) const EXPIRY_AGE: Duration = Duration::from_secs(60);
 
 /// The memory of an entry without its texts and names, in bytes.
 const ENTRY_BYTES: usize = 1024;
 
 /// The memory of a name without its text, in bytes.
 const NAME_BYTES: usize = 128;
-
-/// The memory of metadata and rules for each byte of their JSON.
-const JSON_TREE_FACTOR: usize = 16;
 
 /// The most hints that one entry remembers.
 const HINTS_MAX: usize = 256;
@@ -44,6 +44,8 @@ pub struct CachedSchema {
 struct DerivedForms {
     /// With its memory in bytes.
     parsed: OnceLock<(Result<Schema, String>, usize)>,
+    /// Counts `parsed` for as long as it exists, also after an eviction.
+    charge: OnceLock<Charge>,
     resolved: OnceLock<Arc<str>>,
     serialized: OnceLock<Arc<str>>,
 }
@@ -82,7 +84,7 @@ impl CachedSchema {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let DerivedForms { parsed, resolved, serialized } = &*self.derived;
+        let DerivedForms { parsed, resolved, serialized, .. } = &*self.derived;
         let texts = [resolved, serialized].into_iter().filter_map(OnceLock::get).map(|text| text.len());
         self.details_bytes + parsed.get().map_or(0, |(_, bytes)| *bytes) + texts.sum::<usize>()
     }
@@ -95,6 +97,13 @@ impl CachedSchema {
             (parsed, bytes)
         });
         parsed.as_ref()
+    }
+
+    /// Keeps a charge for the parsed schema, unless it already has one.
+    pub(super) fn charge(&self, charge: impl FnOnce(usize) -> Charge) {
+        if let Some((_, bytes)) = self.derived.parsed.get() {
+            self.derived.charge.get_or_init(|| charge(*bytes));
+        }
     }
 
     pub(super) fn printed(&self, form: TextForm) -> Option<Arc<str>> {
@@ -134,9 +143,10 @@ fn details_bytes(details: &SchemaDetails) -> usize {
     let subjects = versions.iter().map(|version| &version.subject).chain(referenced_by).map(name_bytes);
     let references = schema.references.iter().map(|it| NAME_BYTES + it.name.len() + it.subject.len());
     let texts = referenced.iter().map(|it| NAME_BYTES + it.name.len() + it.schema.len());
-    let trees =
-        schema.metadata.iter().chain(&schema.rule_set).map(|it| JSON_TREE_FACTOR * it.to_string().len());
-    ENTRY_BYTES + schema.schema.len() + subjects.chain(references).chain(texts).chain(trees).sum::<usize>()
+    let attachments = schema.metadata.iter().chain(&schema.rule_set).map(JsonText::bytes);
+    ENTRY_BYTES
+        + schema.schema.len()
+        + subjects.chain(references).chain(texts).chain(attachments).sum::<usize>()
 }
 
 /// A schema that probably answers a request.

@@ -8,26 +8,28 @@ use std::{
     time::Duration,
 };
 
-use common::{SchemaId, schemas::SchemaKey};
+use common::{
+    SchemaId,
+    pool::{Owner, Pool},
+    schemas::SchemaKey,
+};
 use futures_util::FutureExt as _;
-use http_api::schemas::{RegistryError, Scope, Subject, TextForm, VersionSelector};
-use runtime::{Tasks, blocking, budget::Turns, connections::current_client, lock::abort_if_poisoned};
+use http_api::schemas::TextForm;
+use registry::{RegistryError, Scope, Subject, VersionSelector};
+use runtime::{
+    Tasks, blocking, budget::Turns, connections::current_client, lock::abort_if_poisoned, memory::MemoryShare,
+};
 use tokio::time::Instant;
 
 use super::{
     CachedSchema, SchemaSource,
-    entries::{Entries, FoundEntry},
+    entries::{EXPIRY_AGE, Entries, FoundEntry},
     requests::{PendingReply, RequestLimits, SharedRequests, is_unavailable, retry_until},
 };
-
-/// The memory of all entries except one large one, in bytes.
-pub(super) const CACHE_BYTES_MAX: usize = 32 << 20;
+use crate::work_memory::held_bytes_max;
 
 /// A read of an older entry starts a refresh, but does not wait for it.
 pub(super) const REFRESH_AGE: Duration = Duration::from_secs(30);
-
-/// An older entry was not in use. It is served only if the owner does not respond.
-pub(super) const EXPIRY_AGE: Duration = Duration::from_secs(60);
 
 /// How long a miss waits for the owner.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,21 +49,27 @@ pub struct SchemaCache {
     /// Whether the registry was mirrored at the last response of the owner.
     was_mirrored: AtomicBool,
     parsers: Turns,
+    /// All parsed schemas, by the user who needed them first. Requests can hold evicted ones.
+    pub(super) parsed: Pool,
 }
 
 impl SchemaCache {
-    /// Creates an empty cache. It starts tasks only for requests to `source`.
+    /// Creates an empty cache, and fits the validations of this process to its memory limit. It
+    /// starts tasks only for requests to `source`.
     pub fn new(source: Arc<dyn SchemaSource>, tasks: &Tasks) -> Arc<Self> {
+        schema_formats::limit_json_trees(MemoryShare::LargeRecord.bytes());
+        schema_formats::limit_pattern_caches(MemoryShare::PatternCaches.bytes());
         let limits = Arc::new(RequestLimits::new(tasks));
         Arc::new(Self {
             source,
-            entries: Arc::new(Mutex::new(Entries::new(CACHE_BYTES_MAX))),
+            entries: Arc::new(Mutex::new(Entries::new(MemoryShare::SchemaCache.bytes()))),
             schemas: SharedRequests::new(&limits),
             versions: SharedRequests::new(&limits),
             mirror: SharedRequests::new(&limits),
             limits,
             was_mirrored: AtomicBool::new(false),
             parsers: Turns::new(2, 1),
+            parsed: Pool::default(),
         })
     }
 
@@ -110,7 +118,7 @@ impl SchemaCache {
         };
         let id = retry_until(Instant::now() + OWNER_TIMEOUT, request).await?;
         let schema = self.get(SchemaKey::Id(id), &Scope::Context(subject.context().clone())).await?;
-        self.parse(&schema).await;
+        self.parse(&schema).await?;
         Ok(schema)
     }
 
@@ -122,7 +130,7 @@ impl SchemaCache {
         if let Some(text) = schema.printed(form) {
             return Ok(text);
         }
-        let text = self.derive(schema, move |schema| schema.print(form)).await;
+        let text = self.derive(schema, move |schema| schema.print(form)).await?;
         text.map_err(RegistryError::invalid_schema)
     }
 
@@ -185,10 +193,11 @@ impl SchemaCache {
     }
 
     /// Parses a schema, so that [`CachedSchema::parsed`] returns it.
-    pub(crate) async fn parse(&self, schema: &CachedSchema) {
+    pub(crate) async fn parse(&self, schema: &CachedSchema) -> Result<(), RegistryError> {
         if !schema.is_parsed() {
-            self.derive(schema, |schema| schema.parse().is_ok()).await;
+            self.derive(schema, |schema| schema.parse().is_ok()).await?;
         }
+        Ok(())
     }
 
     /// Runs work that parses a schema on a blocking thread, and counts the memory of its result.
@@ -196,18 +205,31 @@ impl SchemaCache {
         &self,
         schema: &CachedSchema,
         work: impl FnOnce(&CachedSchema) -> T + Send + 'static,
-    ) -> T {
-        let turn = self.parsers.take(&current_client().0).await;
+    ) -> Result<T, RegistryError> {
+        let (user, _) = current_client();
+        let turn = self.parsers.take(&user).await;
+        if !self.has_room_to_parse(&user) {
+            return Err(RegistryError::unavailable("Your other requests hold too many schemas. Try again."));
+        }
+        let parsed = self.parsed.clone();
         let schema = schema.clone();
         let entries = Arc::clone(&self.entries);
         // The thread does all of it, because the caller can be cancelled.
         let derived = blocking::run(move || {
             let derived = work(&schema);
+            schema.charge(|bytes| parsed.charge(&user, bytes));
             abort_if_poisoned(entries.lock()).resize(&schema);
             drop(turn);
             derived
         });
-        derived.await
+        Ok(derived.await)
+    }
+
+    /// If evicted schemas fill their share, only users who hold little of it can parse more.
+    fn has_room_to_parse(&self, user: &Owner) -> bool {
+        let bytes_max = held_bytes_max();
+        let evicted_bytes = self.parsed.used().saturating_sub(self.memory_bytes());
+        evicted_bytes <= bytes_max || self.parsed.read(|shares| shares.held(user)) < bytes_max / 4
     }
 
     /// Whether an entry is served without a wait. Starts its refresh if that is due.

@@ -15,8 +15,10 @@ use std::{
 
 use common::pool::{Class, Owner, Pool};
 use futures_util::future::BoxFuture;
-use http_api::schemas::{RegistryCode, RegistryError};
-use runtime::{TaskKind, Tasks, budget::Turns, connections::current_client, lock::abort_if_poisoned};
+use registry::{RegistryCode, RegistryError};
+use runtime::{
+    TaskKind, Tasks, budget::Turns, connections::current_client, lock::abort_if_poisoned, memory::MemoryShare,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout, timeout_at},
@@ -25,9 +27,8 @@ use tokio::{
 /// The most requests of one user that a broker sends at the same time.
 pub(super) const REQUESTS_PER_USER_MAX: usize = 4;
 
-/// The memory that a queued request counts as, and that of all of them, in bytes.
+/// The memory that a queued request counts as, in bytes.
 const REQUEST_BYTES: usize = 4 << 10;
-const QUEUE_BYTES_MAX: usize = 16 << 20;
 
 /// How long a request waits for its turn, and then for its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -138,7 +139,9 @@ impl<K: Ord + Clone + Send + Sync + 'static, V: Send + Sync + 'static> SharedReq
             return PendingReply(callers.get_or_insert_with(|| watch::Sender::new(None)).subscribe());
         }
         let (callers, reply) = watch::channel(None);
-        if let Some(charge) = self.limits.queue.try_charge(&owner, class, REQUEST_BYTES, QUEUE_BYTES_MAX) {
+        if let Some(charge) =
+            self.limits.queue.try_charge(&owner, class, REQUEST_BYTES, MemoryShare::SchemaRequests.bytes())
+        {
             next.insert(key.clone(), Some(callers));
             drop(next);
             let requests = Self { limits: Arc::clone(&self.limits), next: Arc::clone(&self.next) };

@@ -4,12 +4,16 @@ use std::{fmt::Debug, sync::Arc};
 
 use common::{BrokerId, SchemaId, schemas::SchemaKey};
 use futures_util::{FutureExt as _, future::BoxFuture};
-use http_api::schemas::{
-    RegistryCode, RegistryError, RegistryMirror, RegistryQuery, SchemaDetails, SchemaVersion, Scope, Subject,
-    TextForm, VersionSelector, paths,
+use http_api::{
+    routes,
+    schemas::{RegistryQuery, TextForm, paths},
 };
 use metadata_client::HttpRequest;
 use record_service::Peers;
+use registry::{
+    RegistryCode, RegistryError, RegistryMirror, SchemaDetails, SchemaVersion, Scope, Subject,
+    VersionSelector,
+};
 use serde::de::DeserializeOwned;
 
 use crate::SchemaService;
@@ -105,7 +109,9 @@ impl SchemaSource for ClusterSource {
     fn is_mirrored(&self) -> BoxFuture<'_, Result<bool, RegistryError>> {
         async move {
             let mirror = match self.other_owner() {
-                Some(owner) => self.get::<RegistryMirror>(owner, paths::MIRROR).await?.mirror,
+                Some(owner) => {
+                    self.get::<RegistryMirror>(owner, routes::registry::GET_MIRROR.path).await?.mirror
+                }
                 None => self.local.mirror().await?,
             };
             Ok(mirror.is_some())

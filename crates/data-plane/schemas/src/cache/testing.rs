@@ -10,7 +10,7 @@ use common::{
     schemas::{SchemaFormat, SchemaKey},
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use http_api::schemas::{
+use registry::{
     ContextName, RegisteredSchema, RegistryError, SchemaDetails, Scope, Subject, VersionOfSchema,
     VersionSelector,
 };

@@ -8,13 +8,14 @@ use common::{
     schemas::{SchemaFormat::Avro, SchemaKey},
 };
 use futures_util::{FutureExt as _, future::join_all};
-use http_api::schemas::{RegistryCode, Scope, TextForm};
-use runtime::Tasks;
+use http_api::schemas::TextForm;
+use registry::{RegistryCode, Scope};
+use runtime::{Tasks, memory::MemoryShare};
 use tokio::time::{Instant, sleep};
 
 use super::{
     SchemaCache,
-    handle::{CACHE_BYTES_MAX, REFRESH_AGE},
+    handle::REFRESH_AGE,
     requests::{MISS_PAUSE, REQUESTS_PER_USER_MAX, RequestLimits, SharedRequests},
     testing::{FakeOwner, ROUND_TRIP, guid_of},
 };
@@ -149,7 +150,7 @@ async fn the_least_recently_used_schemas_are_evicted() {
         owner.add("a", id, Avro, &large);
         text(&cache, id, "").await.unwrap();
         assert!(text(&cache, 1, "").now_or_never().is_some());
-        assert!(cache.memory_bytes() <= CACHE_BYTES_MAX);
+        assert!(cache.memory_bytes() <= MemoryShare::SchemaCache.bytes());
     }
     let is_cached = |id| cache.cached(SchemaKey::Id(SchemaId(id)), &Scope::Global).is_some();
     assert_eq!([1, 2, 20, 40].map(is_cached), [true, false, true, true]);
@@ -209,7 +210,7 @@ async fn versions_are_found_by_the_name_of_their_subject() {
 #[tokio::test(start_paused = true)]
 async fn one_schema_that_exceeds_the_cache_stays_beside_the_others() {
     let (owner, cache) = FakeOwner::with_cache();
-    let large = "x".repeat(CACHE_BYTES_MAX);
+    let large = "x".repeat(MemoryShare::SchemaCache.bytes());
     let is_cached = |id| cache.cached(SchemaKey::Id(SchemaId(id)), &Scope::Global).is_some();
     for (id, schema) in [(1, "small"), (2, large.as_str()), (3, "small")] {
         owner.add("a", id, Avro, schema);
@@ -219,4 +220,21 @@ async fn one_schema_that_exceeds_the_cache_stays_beside_the_others() {
     owner.add("a", 4, Avro, &large);
     text(&cache, 4, "").await.unwrap();
     assert_eq!([1, 2, 3, 4].map(is_cached), [true, false, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn evicted_schemas_count_until_their_requests_end() {
+    let (owner, cache) = FakeOwner::with_cache();
+    owner.add("a", 1, Avro, r#""int""#);
+    let schema = cache.get(SchemaKey::Id(SchemaId(1)), &Scope::Global).await.unwrap();
+    let mut evicted = cache.parsed.charge(&Owner::Cluster, 2 * MemoryShare::SchemaWork.bytes());
+    assert_eq!(cache.parse(&schema).await.unwrap_err().code, RegistryCode::UNAVAILABLE);
+    evicted.transfer(&"User:other".parse().unwrap());
+    cache.parse(&schema).await.unwrap();
+    drop(evicted);
+    cache.forget(&"a".parse().unwrap());
+    assert_eq!(cache.memory_bytes(), 0);
+    assert_eq!(cache.parsed.used(), schema.parsed().unwrap().memory_bytes());
+    drop(schema);
+    assert_eq!(cache.parsed.used(), 0);
 }

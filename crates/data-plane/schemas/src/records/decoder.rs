@@ -4,12 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use common::schemas::{SchemaFormat, SchemaKey};
 use futures_util::{FutureExt as _, future::BoxFuture};
-use http_api::{
-    records::{JsonBytes, RecordSchema},
-    schemas::{SchemaDetails, Subject},
-};
+use http_api::records::{JsonBytes, RecordSchema};
 use record_batch::{Record, buffer_bytes_max};
 use record_service::decoding::{DecodedData, RecordDecoder};
+use registry::{SchemaDetails, Subject};
 use schema_formats::{Framed, Steps, json_tree_bytes};
 use tokio::time::Instant;
 
@@ -91,7 +89,7 @@ impl SchemaDecoder {
         }
     }
 
-    /// Takes the topic of each record from this header, as for dead letters.
+    /// Takes the topic of each record from this header, for copies from other topics.
     #[must_use]
     pub fn with_topic_header(self, name: &'static str) -> Self {
         Self { topic_header: Some(name), ..self }

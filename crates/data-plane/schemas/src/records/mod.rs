@@ -4,16 +4,23 @@
 //! the caller loads them, and the pass is repeated.
 
 mod decoder;
+mod encoder;
+mod readers;
 mod schema_set;
 #[cfg(test)]
 mod tests;
 mod validator;
 
-use http_api::schemas::{ContextName, Subject};
 use record_batch::Record;
+use registry::{ContextName, Subject};
 use schema_formats::{Framed, InvalidFraming, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 
-pub use self::{decoder::SchemaDecoder, validator::SchemaValidator};
+pub use self::{
+    decoder::SchemaDecoder,
+    encoder::RecordEncoder,
+    readers::{page_decoder, schema_decoder},
+    validator::SchemaValidator,
+};
 
 /// The most characters of the reason for one record. It can quote the record and the schema.
 const REASON_CHARS_MAX: usize = 500;

@@ -6,10 +6,10 @@ use std::{
 };
 
 use common::schemas::{SchemaFormat, SchemaKey};
-use http_api::schemas::{RegistryCode, Scope, Subject};
+use registry::{RegistryCode, Scope, Subject};
 use tokio::time::Instant;
 
-use crate::{CachedSchema, SchemaCache};
+use crate::{CachedSchema, SchemaCache, work_memory::held_bytes_max};
 
 /// The most schemas that one pass collects.
 const MISSING_MAX: usize = 100;
@@ -94,14 +94,14 @@ impl SchemaSet {
     /// Loads the schemas that [`get`](Self::get) has missed.
     ///
     /// # Errors
-    /// The owner has not answered before the deadline.
+    /// The owner has not answered before the deadline, or the user holds too many schemas.
     pub(super) async fn load(&mut self, deadline: Instant) -> Result<(), String> {
         let missing = std::mem::take(&mut self.missing);
         for (key, subject) in &missing {
             self.known.get_mut(subject).and_then(|keys| keys.remove(key));
         }
         for (index, (key, subject)) in missing.into_iter().enumerate() {
-            if self.refused >= REFUSED_MAX || self.bytes > BYTES_MAX {
+            if self.refused >= REFUSED_MAX || self.is_full() {
                 break;
             }
             if index > 0 && Instant::now() >= deadline {
@@ -116,7 +116,9 @@ impl SchemaSet {
                 Err(error) => return Err(format!("schema {key} cannot be loaded: {}", error.message)),
             };
             match &found {
-                Ok((schema, _)) if self.must_parse(schema) => self.cache.parse(schema).await,
+                Ok((schema, _)) if self.must_parse(schema) => {
+                    self.cache.parse(schema).await.map_err(|error| error.message)?
+                }
                 Ok(_) => {}
                 Err(_) => self.refused += 1,
             }
@@ -127,7 +129,7 @@ impl SchemaSet {
 
     #[cold]
     fn add_cached(&mut self, key: SchemaKey, subject: &Subject) -> Result<usize, NoSchema> {
-        if self.bytes > BYTES_MAX {
+        if self.is_full() {
             return Err(NoSchema::TooMany);
         }
         if self.missing.len() >= MISSING_MAX {
@@ -159,6 +161,10 @@ impl SchemaSet {
         });
         self.known.entry(subject).or_default().insert(key, index);
         index
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes > BYTES_MAX.min(held_bytes_max())
     }
 
     fn must_parse(&self, schema: &CachedSchema) -> bool {

@@ -9,9 +9,9 @@ use common::{
     Offset, PartitionId, TopicName,
     schemas::SchemaFormat::{Avro, Json, Protobuf},
 };
-use http_api::schemas::Subject;
 use record_batch::{Batch, BatchBuilder, Compression, NewRecord, RecordHeader};
 use record_service::decoding::{PageDecoder, RecordDecoder as _, RecordView};
+use registry::Subject;
 use replica_manager::{
     Decompression, PartitionError, RecordValidator as _, SchemaCheck, ValidationAllowance, ValidationEffort,
     ValidationVerdict,
@@ -380,14 +380,14 @@ async fn a_page_ends_before_the_record_that_uses_up_its_steps() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_letter_is_decoded_in_the_context_of_its_original_topic() {
+async fn a_copied_record_is_decoded_in_the_context_of_its_original_topic() {
     let (owner, cache) = registry();
     owner.add(":.eu:imported-value", 1, Json, COUNT);
     let headers = [RecordHeader { key: b"topic", value: Some(b"imported") }];
     let mut batch = BatchBuilder::default();
     batch.push(&NewRecord { value: Some(&framed(1, b"17")), headers: &headers, ..NewRecord::default() });
     let records =
-        page(SchemaDecoder::new(&cache, "dlq", |_| true, |_, _| true).with_topic_header("topic"), &batch)
+        page(SchemaDecoder::new(&cache, "copies", |_| true, |_, _| true).with_topic_header("topic"), &batch)
             .await;
     assert_eq!(
         [&records[0]["value"], &records[0]["valueSchema"]["subject"]],
@@ -413,7 +413,7 @@ async fn a_schema_of_many_topics_counts_once_and_only_the_expected_subject_is_au
         counter.fetch_add(1, Ordering::Relaxed);
         true
     };
-    let decoder = SchemaDecoder::new(&cache, "dlq", may_read, |_, _| true).with_topic_header("topic");
+    let decoder = SchemaDecoder::new(&cache, "copies", may_read, |_, _| true).with_topic_header("topic");
     let records = page(decoder, &batch).await;
     let subjects: Value = records.iter().map(|record| record["valueSchema"]["subject"].clone()).collect();
     assert_eq!(subjects, topics.iter().map(|topic| format!("{topic}-value")).collect::<Value>());

@@ -7,12 +7,12 @@ use common::{
     schemas::{SchemaFormat, SchemaKey},
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use http_api::schemas::{ContextName, Subject};
 use record_batch::{BatchError, Compression, Record, RecordStream};
+use registry::{ContextName, Subject};
 use replica_manager::{
     BatchValidation, INVALID_RECORDS_MAX, InvalidRecord, RecordValidator, ValidationEffort, ValidationVerdict,
 };
-use schema_formats::{Framed, JSON_TREE_BYTES_MAX, Steps, json_tree_bytes};
+use schema_formats::{Framed, Steps, json_tree_bytes, json_tree_bytes_max};
 use settings::topic_config::{SchemaValidation, SubjectNameStrategy, ValidationMode};
 use tokio::time::Instant;
 
@@ -103,7 +103,7 @@ impl BatchCheck {
                     }
                     Err(Fault::NeedsThread) => return Ok(ValidationVerdict::NeedsThread),
                     Err(Fault::NeedsMemory) => {
-                        return Ok(ValidationVerdict::NeedsMemory(JSON_TREE_BYTES_MAX));
+                        return Ok(ValidationVerdict::NeedsMemory(json_tree_bytes_max()));
                     }
                     Err(Fault::Invalid(reason)) if !steps.is_exhausted() => reason,
                     Err(Fault::Invalid(_)) if is_quick => return Ok(ValidationVerdict::NeedsThread),
@@ -255,7 +255,7 @@ impl SideCheck {
         })?;
         let format = schema.details.schema.schema_type;
         let steps = steps.filter(|_| self.checks_payload);
-        // Its library builds a tree of the document.
+        // Validation builds a tree of the document.
         if format == SchemaFormat::Json && steps.is_some() {
             let ValidationEffort::Full { tree_bytes, .. } = effort else { return Err(Fault::NeedsThread) };
             if json_tree_bytes(framed.payload()) > tree_bytes {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use common::schemas::{CompatibilityReport, Direction, FindingSeverity, SchemaFinding, VersionFindings};
-use coordinator::schemas::{Basis, EarlierSchema};
-use http_api::schemas::{
-    CompatibilityResult, RegistryCode, RegistryError, SchemaRequest, Subject, VersionSelector,
+use registry::{
+    Basis, CompatibilityResult, EarlierSchema, RegistryCode, RegistryError, SchemaRequest, Subject,
+    VersionSelector,
 };
 use schema_formats::{Schema, Steps, check_each_version};
 

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::schemas::PreparedImport;
-use http_api::schemas::{ImportReport, ImportRequest, RegistryError, SchemaVersion};
+use registry::{ImportReport, ImportRequest, PreparedImport, RegistryError, SchemaVersion};
 use runtime::clock::timestamp_ms;
 
 use super::{SchemaService, parsing::parse_draft};
@@ -51,7 +50,8 @@ fn add_some(prepared: &mut PreparedImport, versions: &[SchemaVersion]) -> usize 
         bytes += version.schema.schema.len();
         prepared.add(version, time, |draft| {
             bytes += draft.references.all.iter().map(|it| it.schema.text.bytes()).sum::<usize>();
-            parse_draft(draft).map(drop).map_err(|error| error.message)
+            // A backup must also be restorable under a lower memory limit.
+            parse_draft(draft, usize::MAX).map(drop).map_err(|error| error.message)
         });
     }
     versions.len()

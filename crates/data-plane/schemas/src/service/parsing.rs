@@ -2,8 +2,8 @@
 //! [`compute`](super::SchemaService::compute).
 
 use common::schemas::SchemaFormat;
-use coordinator::schemas::{References, SchemaDraft, SchemaText};
-use http_api::schemas::{RegistryError, SchemaDetails, TextForm};
+use http_api::schemas::TextForm;
+use registry::{References, RegistryError, SchemaDetails, SchemaDraft, SchemaText};
 use schema_formats::{InvalidSchema, ReferencedSchema, Schema};
 
 /// Parses a schema that the owner has returned. It blocks.
@@ -16,10 +16,20 @@ pub fn parse_details(details: &SchemaDetails) -> Result<Schema, InvalidSchema> {
     Schema::parse(details.schema.schema_type, &details.schema.schema, &referenced.collect::<Vec<_>>())
 }
 
+/// Parses a stored schema, even if the memory limit was higher at its registration.
 pub(super) fn parse(
     format: SchemaFormat,
     text: &SchemaText,
     references: &References,
+) -> Result<Schema, InvalidSchema> {
+    parse_within(format, text, references, usize::MAX)
+}
+
+fn parse_within(
+    format: SchemaFormat,
+    text: &SchemaText,
+    references: &References,
+    bytes_max: usize,
 ) -> Result<Schema, InvalidSchema> {
     let mut texts = Vec::with_capacity(references.all.len());
     for referenced in &references.all {
@@ -31,15 +41,16 @@ pub(super) fn parse(
         texts.push((referenced.name.as_str(), referenced.schema.text.unescape()));
     }
     let referenced: Vec<_> = texts.iter().map(|(name, text)| ReferencedSchema { name, text }).collect();
-    Schema::parse(format, &text.unescape(), &referenced)
+    Schema::parse_within(format, &text.unescape(), &referenced, bytes_max)
 }
 
 /// Parses a draft, and gives it its printed text and its fingerprints.
-pub(super) fn parse_draft(draft: &mut SchemaDraft) -> Result<Schema, RegistryError> {
-    let schema = parse(draft.format, &draft.received, &draft.references).map_err(|error| {
-        let advice = advise_on_request(draft.format, &draft.received.unescape());
-        RegistryError::invalid_schema(format_args!("{error}{advice}"))
-    })?;
+pub(super) fn parse_draft(draft: &mut SchemaDraft, bytes_max: usize) -> Result<Schema, RegistryError> {
+    let schema =
+        parse_within(draft.format, &draft.received, &draft.references, bytes_max).map_err(|error| {
+            let advice = advise_on_request(draft.format, &draft.received.unescape());
+            RegistryError::invalid_schema(format_args!("{error}{advice}"))
+        })?;
     let text = schema.text(schema_formats::TextForm::Stored);
     draft.set_parsed(&text, &schema.normal_form(), &schema.lookup_forms())?;
     drop(text);

@@ -6,11 +6,12 @@ use common::{
     SchemaId,
     schemas::{SchemaKey, SchemaReference},
 };
-use coordinator::schemas::{Deleted, Registry, StoredVersion};
-use http_api::schemas::{
-    ContextName, RegistryError, RegistryQuery, SchemaDetails, SchemaVersion, Scope, Subject, SubjectPrefix,
-    TextForm, VersionSelector,
+use http_api::schemas::{RegistryQuery, TextForm};
+use registry::{
+    ContextName, Deleted, Registry, RegistryError, SchemaDetails, SchemaVersion, Scope, StoredVersion,
+    Subject, SubjectPrefix, VersionSelector,
 };
+use runtime::memory::MemoryShare;
 
 use super::{
     SchemaService,
@@ -35,6 +36,16 @@ impl SchemaService {
         let name = subject.clone();
         let found = self.store.read(move |registry| registry.version(&name, version, deleted)).await?;
         self.respond(subject, found, form).await
+    }
+
+    /// Succeeds for a context without subjects. A context exists only through them.
+    pub async fn delete_context(&self, context: &ContextName) -> Result<(), RegistryError> {
+        let prefix = SubjectPrefix { context: Some(context.clone()), name: String::new() };
+        if self.subjects(&prefix, Deleted::Included).await?.is_empty() {
+            return Ok(());
+        }
+        let message = format!("The context {context} is not empty; delete its subjects permanently");
+        Err(RegistryError::not_permitted(message))
     }
 
     /// Returns the newest version whose metadata has all these properties.
@@ -80,15 +91,16 @@ impl SchemaService {
         readable: impl Fn(&Subject) -> bool,
     ) -> Result<Vec<SchemaVersion>, RegistryError> {
         let prefix = prefix.clone();
-        let deleted = Deleted::of(query);
+        let deleted = query.deleted_entries();
         let latest_only = query.latest_only;
         let all = self.store.scan(move |registry| registry.list(&prefix, deleted, latest_only)).await?;
         let page =
             query.page(all.into_iter().filter(|(subject, _)| readable(subject)).flat_map(with_subject));
         let bytes = page.iter().map(|(_, version)| version.schema.content_bytes()).sum();
-        if bytes > LIST_BYTES_MAX {
+        let bytes_max = LIST_BYTES_MAX.min(MemoryShare::LargeRequest.bytes());
+        if bytes > bytes_max {
             return Err(RegistryError::too_large(format!(
-                "The list has {bytes} bytes of schemas; the maximum is {LIST_BYTES_MAX}. Read it in pages \
+                "The list has {bytes} bytes of schemas; the maximum is {bytes_max}. Read it in pages \
                  with `offset` and `limit`."
             )));
         }

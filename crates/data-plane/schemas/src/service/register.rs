@@ -3,15 +3,22 @@
 use std::sync::Arc;
 
 use common::pool::Owner;
-use coordinator::schemas::{Basis, CheckedSchema, References, Registration, SchemaDraft, StoredSchema};
-use http_api::schemas::{RegistryCode, RegistryError, SchemaRequest, SchemaVersion, Subject, TextForm};
+use http_api::schemas::TextForm;
+use registry::{
+    Basis, CheckedSchema, References, Registration, RegistryCode, RegistryError, SchemaDraft, SchemaRequest,
+    SchemaVersion, StoredSchema, Subject,
+};
 use runtime::{budget::Turn, connections::current_client};
 use schema_formats::Schema;
 
 use super::{SchemaService, compatibility::compare, parsing::parse_draft};
+use crate::work_memory::draft_bytes_max;
 
 /// How often a registration starts again because a deletion or a setting has overtaken it.
 const ATTEMPTS_MAX: usize = 3;
+
+/// A larger parsed schema keeps its turn of `large_drafts`, in bytes.
+const SMALL_DRAFT_BYTES: usize = 512 << 10;
 
 /// The result of a registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +35,7 @@ pub(super) struct ParsedRequest {
     /// An invalid schema can still be the text of an imported version.
     pub(super) schema: Result<Schema, RegistryError>,
     _turn: Turn,
+    _large_turn: Option<Turn>,
 }
 
 impl ParsedRequest {
@@ -149,10 +157,13 @@ impl SchemaService {
             self.store.read(move |registry| registry.resolve(&context, &request.references)).await?
         };
         let subject = subject.clone();
+        let large_turn = self.large_drafts.take(&current_client().0).await;
         self.compute(move || {
             let mut draft = SchemaDraft::new(subject.context(), &request, references)?;
-            let schema = parse_draft(&mut draft);
-            Ok(Arc::new(ParsedRequest { subject, draft, schema, _turn: turn }))
+            let schema = parse_draft(&mut draft, draft_bytes_max());
+            let is_large = schema.as_ref().is_ok_and(|it| it.memory_bytes() > SMALL_DRAFT_BYTES);
+            let large_turn = is_large.then_some(large_turn);
+            Ok(Arc::new(ParsedRequest { subject, draft, schema, _turn: turn, _large_turn: large_turn }))
         })
         .await
     }

@@ -7,8 +7,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::{CollectTree, Offset, PartitionId};
+use futures_util::future::BoxFuture;
 use http_api::holds::{CleanupHold, HoldReason, HoldReport};
 use kafka_wire::ErrorCode;
+use record_service::holds::HoldSource;
 use replica::Isolation;
 use replica_manager::{OffsetLookup, OffsetSpec, TopicRef};
 
@@ -84,9 +86,25 @@ impl GroupPartition {
     }
 }
 
+impl HoldSource for ShareManager {
+    fn report(&self) -> BoxFuture<'_, HoldReport> {
+        Box::pin(self.share_holds())
+    }
+
+    /// Lets a share group skip expired records if its hold delays retention on this broker.
+    fn advance(self: Arc<Self>, hold: &CleanupHold) {
+        if let HoldReason::ShareGroup(group_id) = &hold.reason
+            && let Ok(partition) = self.replicas.requested(TopicRef::Id(hold.topic_id.0), hold.partition.0)
+            && hold.offset < self.replicas.cleaner().holds().expired(&partition).end
+        {
+            self.load(&group_id.as_str().into(), partition);
+        }
+    }
+}
+
 impl ShareManager {
     /// Returns the holds of the share groups that store their state here.
-    pub async fn share_holds(&self) -> HoldReport {
+    async fn share_holds(&self) -> HoldReport {
         let stored = self.share_states.starts().await;
         let groups = stored.iter().flat_map(|states| states.chunk_by(|a, b| a.0.group_id == b.0.group_id));
         let holding = groups.filter(|states| {
@@ -100,16 +118,6 @@ impl ShareManager {
             reason: HoldReason::ShareGroup(key.group_id.to_string()),
         });
         HoldReport { holds: holds.collect(), state_partitions: stored.len() }
-    }
-
-    /// Lets a share group skip expired records if its hold delays retention on this broker.
-    pub fn advance_share_hold(self: &Arc<Self>, hold: &CleanupHold) {
-        if let HoldReason::ShareGroup(group_id) = &hold.reason
-            && let Ok(partition) = self.replicas.requested(TopicRef::Id(hold.topic_id.0), hold.partition.0)
-            && hold.offset < self.replicas.cleaner().holds().expired(&partition).end
-        {
-            self.load(&group_id.as_str().into(), partition);
-        }
     }
 
     /// Returns the groups whose dead letters this broker cannot write, each with one reason.

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 const TOPIC: &str = "__dlq.errors.topic";
 const PARTITION: &str = "__dlq.errors.partition";
 const OFFSET: &str = "__dlq.errors.offset";
-const GROUP: &str = "__dlq.errors.group";
+const GROUP: &str = share::DEAD_LETTER_GROUP_HEADER;
 const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
 const MESSAGE: &str = "__dlq.errors.message";
 

@@ -108,8 +108,8 @@ impl ShareManager {
         let advice = if self.image.read(|state| state.topic_by_id(*topic_id).is_none()) {
             format!("restore or purge the deleted topic with id {topic_id}")
         } else {
-            let reason = self.blocked_groups().remove(&**group_id);
-            reason.unwrap_or_else(|| "solve the problem that `dmq group describe` shows".to_owned())
+            // The reason can name topics that the user may not see.
+            "solve the problem that `dmq group describe` shows".to_owned()
         };
         format!("group `{group_id}` has unwritten dead letters, which would be lost: {advice}; then retry")
     }

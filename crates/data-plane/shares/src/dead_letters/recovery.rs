@@ -9,7 +9,6 @@ use kafka_wire::messages::{
     InitializeShareGroupStateRequest,
     initialize_share_group_state::{InitializeStateData, PartitionData},
 };
-use runtime::{TaskKind, Tasks};
 use share::{StateKey, StateSummary};
 use tokio::time::sleep;
 
@@ -17,17 +16,9 @@ use crate::ShareManager;
 
 const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Starts searching for pending dead letters in the states on this broker.
-pub(crate) fn start_dead_letter_recovery(tasks: &Tasks, manager: &Arc<ShareManager>) {
-    let manager = Arc::clone(manager);
-    tasks.spawn(TaskKind::Background, "share.dead_letters", move |stop| async move {
-        let _ = stop.or(manager.recover_dead_letters()).await;
-    });
-}
-
 impl ShareManager {
-    /// Never returns.
-    async fn recover_dead_letters(self: &Arc<Self>) {
+    /// Searches for pending dead letters in the states on this broker. Never returns.
+    pub(crate) async fn recover_dead_letters(self: &Arc<Self>) {
         loop {
             sleep(SEARCH_INTERVAL).await;
             for (key, state) in self.share_states.with_dead_letters().await {

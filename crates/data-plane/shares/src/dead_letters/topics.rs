@@ -4,8 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use access::{WorkOwner, quota::QuotaKey};
-use common::{BrokerProof, CollectTree, Topic, TopicName, pool::Owner, topic_name::TOPIC_NAME_LENGTH_MAX};
-use coordinator_runtime::ShareStateClient;
+use common::{BrokerProof, CollectTree, Topic, TopicName, pool::Owner};
 use http_api::{AlterTopicRequest, CreateTopicRequest, ErrorCode, ForwardedUser};
 use kafka_wire::messages::{
     ListOffsetsRequest,
@@ -18,17 +17,13 @@ use settings::{
     broker_config, group_config,
     topic_config::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_DEFAULTS},
 };
-use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
 use super::owners::LetterOwners;
+use crate::ShareStateClient;
 
 /// How long to wait for a new topic to appear in this broker's metadata.
 const CREATE_WAIT: Duration = Duration::from_secs(5);
-
-/// Precedes the hash in the name of a topic. Ids that contain it get a hash, too, so that no group
-/// can choose an id that maps to another group's topic.
-const HASH_SEPARATOR: &str = "--";
 
 /// Finds and creates topics for dead letters.
 #[derive(Debug)]
@@ -59,7 +54,7 @@ pub(crate) fn topic_name(group_id: &str, config: &LiveConfig, image: &SharedImag
     }
     let is_automatic = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
     let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
-    is_automatic.then(|| automatic_name(&prefix, group_id))
+    is_automatic.then(|| share::dead_letter_topic(&prefix, group_id))
 }
 
 /// Returns the settings that brokers give to a topic for dead letters. The defaults are stored too,
@@ -71,10 +66,17 @@ fn required_configs() -> impl Iterator<Item = (String, String)> {
 
 /// Returns the settings with which brokers create a topic for dead letters, or `None` if they would
 /// not create one with this name.
-pub fn dead_letter_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
+fn dead_letter_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
     let prefix = config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX);
     let may_create = config.get(broker_config::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
     (may_create && name.starts_with(&prefix)).then(|| required_configs().collect_tree())
+}
+
+/// Returns the settings of a new topic if its name is reserved for dead letters.
+pub fn reserved_topic_configs(name: &str, config: &LiveConfig) -> Option<BTreeMap<String, String>> {
+    // An empty prefix would match the topics of all applications.
+    let has_prefix = !config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX).is_empty();
+    dead_letter_configs(name, config).filter(|_| has_prefix)
 }
 
 /// Whether all leaders confirm that a topic has never had a record.
@@ -92,25 +94,6 @@ async fn is_unused(topic: &Topic, brokers: &ShareStateClient) -> bool {
         }
     }
     true
-}
-
-/// Returns the topic name for a group that has not configured one. Each group has its own, because
-/// all readers of the topic see its records.
-///
-/// Group ids can contain any character. `_` is replaced as well, because topic names must differ in
-/// more than `.` and `_`. A name that is changed or shortened ends with a hash of the id.
-fn automatic_name(prefix: &str, group_id: &str) -> String {
-    let is_valid = |char: char| char.is_ascii_alphanumeric() || matches!(char, '.' | '-');
-    let fits = prefix.len().saturating_add(group_id.len()) <= TOPIC_NAME_LENGTH_MAX;
-    if fits && group_id.chars().all(is_valid) && !group_id.contains(HASH_SEPARATOR) {
-        return format!("{prefix}{group_id}");
-    }
-    let digest = Sha256::digest(group_id);
-    let hash = digest.iter().take(8).fold(0_u64, |hash, byte| (hash << 8) | u64::from(*byte));
-    let suffix = format!("{HASH_SEPARATOR}{hash:016x}");
-    let replaced = group_id.chars().map(|char| if is_valid(char) { char } else { '-' });
-    let start = prefix.chars().chain(replaced).take(TOPIC_NAME_LENGTH_MAX - suffix.len());
-    start.chain(suffix.chars()).collect()
 }
 
 impl DeadLetterTopics {
@@ -146,9 +129,7 @@ impl DeadLetterTopics {
             self.denials.add(source, &name).await?;
             return Ok(Some(topic));
         }
-        // An empty prefix would match the topics of all applications.
-        let has_prefix = !self.config.get(broker_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX).is_empty();
-        let is_reserved = has_prefix && dead_letter_configs(&name, &self.config).is_some();
+        let is_reserved = reserved_topic_configs(&name, &self.config).is_some();
         // The group has no permission for the topic, so it must not change another application's.
         if !is_reserved
             || topic.configs.contains_key(ACCEPTS_DEAD_LETTERS)
@@ -229,27 +210,5 @@ impl DeadLetterTopics {
         }
         let known = self.image.wait_for(|state| state.topic(name).cloned());
         timeout(CREATE_WAIT, known).await.map_err(|_| format!("topic `{name}` is being created"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use common::TopicName;
-
-    use super::*;
-
-    #[test]
-    fn each_group_id_gives_a_valid_topic_name_of_its_own() {
-        assert_eq!(automatic_name("dlq.", "mail.send-2"), "dlq.mail.send-2");
-        assert_eq!(automatic_name("dlq.", "a_b"), "dlq.a-b--648fa9b31bc7ff7e");
-        let long = "a".repeat(245);
-        let longer = "a".repeat(246);
-        let unicode = "ü".repeat(1_000);
-        let ids = ["a_b", "a-b", "a.b", "a b", "aüb", "a-b--648fa9b31bc7ff7e", &long, &longer, &unicode];
-        let names: BTreeSet<String> = ids.iter().map(|id| automatic_name("dlq.", id)).collect();
-        assert_eq!(names.len(), ids.len());
-        assert!(names.iter().all(|name| TopicName::new(name).is_ok() && !name.contains('_')), "{names:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Requests that enqueue jobs, and cron expressions of schedules.
 
-use coordinator::jobs::CronExpression;
 use http_api::queues::EnqueueRequest;
+use jobs::CronExpression;
 
 use super::fingerprint::Fingerprint;
 use crate::{Limits, Target, nothing_to_repair};

@@ -15,8 +15,8 @@ use drill::{DEADLINE, DrillCluster, DrillError, broker_name, progress};
 use hdrhistogram::Histogram;
 use http_api::{
     broker_configs::AlterBrokerConfigsRequest,
-    paths,
     queues::{AckJobsRequest, AckJobsResponse, TakeRequest},
+    routes,
 };
 use metadata_client::{MetadataClient, api};
 use runtime::clock::unix_ms;
@@ -219,8 +219,8 @@ impl DelayedWorker {
     async fn run(mut self) -> Result<(Histogram<u64>, u64), DrillError> {
         let mut latenesses_us = latency_histogram();
         let mut early = 0;
-        let take_path = paths::take_jobs(&self.queue);
-        let ack_path = paths::ack_jobs(&self.queue);
+        let take_path = routes::TAKE_JOBS.path_with(&[&self.queue]);
+        let ack_path = routes::ACK_JOBS.path_with(&[&self.queue]);
         while !self.arrivals.has_ended() {
             // If a response is lost, a retry with the same lease id returns the same jobs.
             let lease = Uuid::new_v4();

@@ -6,7 +6,6 @@ use std::{
     sync::Arc,
 };
 
-use http_api::paths;
 use kafka_client::Address;
 use kafka_wire::{
     decode_response,
@@ -80,9 +79,8 @@ impl Attacker {
         let mut start = [0; "HTTP/1.1 200".len()];
         stream.read_exact(&mut start).await?;
         let status = String::from_utf8_lossy(&start).rsplit(' ').next().and_then(|it| it.parse().ok());
-        let is_endless = [paths::STREAM, paths::KV_STREAM].iter().any(|path| request.name.contains(path));
         // An unread body resets the connection after the response.
-        let bytes = if is_endless { 0 } else { discard(&mut stream, u64::MAX).await.unwrap_or(0) };
+        let bytes = if request.is_endless { 0 } else { discard(&mut stream, u64::MAX).await.unwrap_or(0) };
         Ok(Reply { status, bytes: bytes as usize })
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use common::{Offset, PartitionId};
 use drill::DrillError;
-use http_api::paths;
+use http_api::routes;
 use kafka_wire::messages::{
     ProduceRequest,
     produce::{PartitionProduceData, TopicProduceData},
@@ -61,7 +61,7 @@ pub(super) fn store_bombs(own: &OwnResources) -> Result<WorstRequest, DrillError
 
 /// Returns a read of each record of the [`BOMBS`], which begin at offset `first`.
 pub(super) fn read_bombs(own: &OwnResources, first: usize) -> impl Iterator<Item = WorstRequest> {
-    let path = paths::partition_records(&own.topic, PartitionId(0));
+    let path = routes::READ_RECORDS.path_with(&[&own.topic, &PartitionId(0)]);
     (first..first + BOMBS.len() * BOMB_RECORDS as usize).map(move |offset| {
         let target = format!("{path}?offset={offset}");
         WorstRequest::rest(format!("GET {target}"), Port::Broker, "GET", &target, Bytes::new())

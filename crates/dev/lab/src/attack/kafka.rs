@@ -168,7 +168,7 @@ fn requests_of(
         for &(excess, percent) in cases {
             let limit = CostLimit { item_bytes, bytes_max: cost_max * percent / 100 };
             let size = RequestSize { version, own, excess, limit, must_decode: percent != TOO_MUCH };
-            let frame = kafka_apis::frame(key, size)?;
+            let Some(frame) = kafka_apis::frame(key, size).transpose()? else { continue };
             // Not every request has lists or partitions.
             if requests.iter().any(|request| request.body == frame) {
                 continue;

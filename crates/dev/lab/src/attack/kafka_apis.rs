@@ -1,4 +1,4 @@
-//! The table of Kafka APIs: where the lists and names of each request are.
+//! Harmless requests with long lists and names. `kafka_generator` also covers APIs without a case.
 
 use bytes::Bytes;
 use drill::DrillError;
@@ -33,12 +33,11 @@ pub(super) fn item_bytes(key: ApiKey) -> usize {
 /// The frame of a request, or `None` if its API is in another part of the table.
 type ApiCase = Option<Result<Bytes, DrillError>>;
 
-/// Returns the frame of a request, or an error if its API has no case.
-pub(super) fn frame(key: ApiKey, size: RequestSize<'_>) -> Result<Bytes, DrillError> {
+/// Returns the frame of a request, or `None` if its API has no case.
+pub(super) fn frame(key: ApiKey, size: RequestSize<'_>) -> ApiCase {
     let parts: [fn(ApiKey, RequestSize<'_>) -> ApiCase; 9] =
         [records, groups, offsets, transactions, share_groups, streams_groups, topics, cluster, access];
-    let frame = parts.iter().find_map(|part| part(key, size));
-    frame.unwrap_or_else(|| Err(DrillError::failed(format!("{key:?} has no case in `kafka_apis.rs`"))))
+    parts.iter().find_map(|part| part(key, size))
 }
 
 fn records(key: ApiKey, size: RequestSize<'_>) -> ApiCase {

@@ -1,8 +1,11 @@
 //! The worst requests for the table of REST routes, for brokers and metadata nodes.
 
 use bytes::Bytes;
-use drill::DrillError;
-use http_api::{paths, rights, schemas};
+use http_api::{
+    ProcessRole,
+    route::{Route, Server, Work},
+    routes,
+};
 
 use super::{
     OwnResources, Port, WorstRequest,
@@ -23,13 +26,12 @@ const UNREAD_DOWNLOADS: usize = 8;
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
 /// Returns the requests of all routes.
-pub(super) fn requests(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillError> {
+pub(super) fn requests(own: &OwnResources) -> Vec<WorstRequest> {
     let mut requests = Vec::new();
-    for (method, path, _) in rights::all() {
-        let missing = || DrillError::failed(format!("{method} {path} has no case in `rest_routes.rs`"));
-        let case = rest_routes::case(method, path).ok_or_else(missing)?;
-        let of_route = requests_of(method, path, case, own);
-        for &port in ports(path) {
+    let ports = [(ProcessRole::Broker, Port::Broker), (ProcessRole::MetadataNode, Port::MetadataNode)];
+    for route in routes::all().filter(|route| route.server != Server::Raft) {
+        let of_route = requests_of(route, rest_routes::case(route), own);
+        for (_, port) in ports.into_iter().filter(|(role, _)| route.server.includes(*role)) {
             let at_port = |it: &WorstRequest| WorstRequest {
                 name: format!("{} at {port:?}", it.name),
                 port,
@@ -38,19 +40,11 @@ pub(super) fn requests(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillErr
             requests.extend(of_route.iter().map(at_port));
         }
     }
-    Ok(requests)
+    requests
 }
 
-fn ports(path: &str) -> &'static [Port] {
-    match path.strip_prefix("/api/v1/").and_then(|rest| rest.split('/').next()) {
-        _ if schemas::paths::is_registry_path(path) => &[Port::Broker],
-        Some("metadata" | "raft") => &[Port::MetadataNode],
-        Some("kv" | "logs" | "access") | None => &[Port::Broker, Port::MetadataNode],
-        Some(_) => &[Port::Broker],
-    }
-}
-
-fn requests_of(method: &str, path: &str, case: RouteCase, own: &OwnResources) -> Vec<WorstRequest> {
+fn requests_of(route: &Route, case: RouteCase, own: &OwnResources) -> Vec<WorstRequest> {
+    let Route { method, path, .. } = *route;
     let single = Shape::single(own);
     let repeated = Shape { repeats: true, ..single };
     let long = Shape { has_long_names: true, ..single };
@@ -60,7 +54,11 @@ fn requests_of(method: &str, path: &str, case: RouteCase, own: &OwnResources) ->
         let name = format!("{method} {path}, {excess}");
         let target = target(path, case.query, shape, number);
         let request = WorstRequest::rest(name, Port::Broker, method, &target, body);
-        WorstRequest { response_bytes_max: RESPONSE_BYTES_MAX, ..request }
+        WorstRequest {
+            response_bytes_max: RESPONSE_BYTES_MAX,
+            is_endless: route.cost.work == Work::Stream,
+            ..request
+        }
     };
     let part = RouteCase { bytes_max: case.bytes_max.min(SMALL_BYTES.max(case.bytes_max / PART)), ..case };
     let unread = if case.has_large_response { UNREAD_DOWNLOADS } else { usize::from(method == "GET") };
@@ -88,7 +86,7 @@ fn target(path: &str, query: &str, shape: Shape<'_>, number: usize) -> String {
         // Groups that are read over REST are share groups, unlike the existing one.
         "{group}" => shape.group_at(3 + number),
         "{key}" => shape.name(&shape.own.key, number),
-        "{id}" if path.starts_with(paths::QUEUES) => shape.name(&shape.own.key, number),
+        "{id}" if path.starts_with(routes::LIST_QUEUES.path) => shape.name(&shape.own.key, number),
         "{subject}" => shape.topic(number) + "-value",
         "{version}" => "latest".to_owned(),
         "{partition}" | "{offset}" => "0".to_owned(),
@@ -96,11 +94,7 @@ fn target(path: &str, query: &str, shape: Shape<'_>, number: usize) -> String {
         _ => segment.to_owned(),
     };
     // The settings of the default context must not change.
-    let context = if matches!(path, schemas::routes::CONFIG | schemas::routes::MODE) {
-        "/contexts/.absent"
-    } else {
-        ""
-    };
+    let context = if matches!(path, "/config" | "/mode") { "/contexts/.absent" } else { "" };
     let path = context.to_owned() + &path.split('/').map(segment).collect::<Vec<_>>().join("/");
     if query.is_empty() { path } else { format!("{path}?{}", expand(query, shape, number)) }
 }

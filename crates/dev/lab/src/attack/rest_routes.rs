@@ -1,9 +1,13 @@
-//! The table of REST routes: the query and the body of each one.
+//! Queries and bodies that make a route expensive without destroying data. A route needs no entry.
 //!
 //! In the templates, `$items` is a list of `item`s. `$n` is the number of an item, and `$topic`,
 //! `$group` and `$key` are its names.
 
-use http_api::{kv, paths, queues, records, schemas};
+use http_api::{
+    kv, queues, records,
+    route::{Route, Server},
+    routes::{self, registry},
+};
 
 /// The largest body with records or jobs.
 const RECORDS_BYTES: usize = 16 << 20;
@@ -61,157 +65,110 @@ const fn download(query: &'static str) -> RouteCase {
 const _: () =
     assert!(records::PAGE_RECORDS_MAX == 10_000 && queues::JOBS_MAX == 1_000 && kv::PAGE_MAX == 1_000);
 
-/// Returns the case of a route in `rights::all`. A new route gets `None`.
-pub(super) fn case(method: &str, path: &str) -> Option<RouteCase> {
-    match method {
-        _ if schemas::paths::is_registry_path(path) => registry_case(method, path),
-        "GET" => read_case(path),
-        "DELETE" => is_deletion(path).then_some(PLAIN),
-        _ => metadata_case(method, path).or_else(|| data_case(method, path)),
+/// Returns the entry of a route, or else a request that changes nothing.
+pub(super) fn case(route: &Route) -> RouteCase {
+    let entries = [reads(), metadata_changes(), data_changes(), registry_changes()];
+    match (entries.into_iter().flatten().find(|(row, _)| *row == route), route.method) {
+        (Some((_, case)), _) => case,
+        (None, "GET") if route.server == Server::Registry => {
+            query("deleted=true&details=true&format=resolved")
+        }
+        (None, "GET" | "DELETE") => PLAIN,
+        (None, _) if route.server == Server::Registry => {
+            RouteCase { body: r#"{"compatibility":"$key","mode":"$key","mirror":0}"#, ..PLAIN }
+        }
+        (None, _) => INVALID,
     }
 }
 
-#[rustfmt::skip]
-fn read_case(path: &str) -> Option<RouteCase> {
-    Some(match path {
-        paths::PARTITION_RECORDS => download("offset=0&maxRecords=10000"),
-        paths::STREAM => download("offset=0"),
-        paths::KV_KEYS => download("prefix=$key&limit=1000"),
-        paths::KV_STREAM => download("prefix=$key"),
-        paths::KV_CHANGES => download("prefix=$key&since=0"),
-        paths::JOB_BODY => download(""),
-        paths::JOBS => query("limit=1000"),
-        paths::GROUPS => query("lag=true"),
-        paths::HISTORY => query("author=$key&limit=1000"),
-        paths::DIFF => query("from=1"),
-        paths::LOGS => query("limit=10000"),
-        paths::ACLS => query("resourceName=$topic"),
-        paths::LIVEZ | paths::READYZ | paths::OPENAPI | paths::METRICS | paths::WOULD_REFUSE
-        | paths::CONTROLLER | paths::CLUSTER | paths::TOPICS | paths::TOPIC | paths::DELETED_TOPICS
-        | paths::PARTITION_LEADER | paths::BROKERS | paths::BROKER | paths::BROKER_CONFIGS
-        | paths::CONFIGS_OF_BROKER | paths::GROUP_CONFIGS | paths::CONFIGS_OF_GROUP | paths::USERS
-        | paths::USER | paths::QUOTAS | paths::SNAPSHOT | paths::KEY_SNAPSHOT | paths::REASSIGNMENTS
-        | paths::FEATURES | paths::RAFT_STATUS | paths::RAFT_LOG | paths::RAFT_EVENTS
-        | paths::RAFT_TERMS | paths::RAFT_MEMBERS | paths::STORAGE_STATUS | paths::STORAGE_LOGS
-        | paths::STORAGE_SETTINGS
-        | paths::STORAGE_HOLDS | paths::STORAGE_BLOCKED_GROUPS | paths::STORAGE_SNAPSHOT
-        | paths::CONNECTIONS | paths::RECORD_TRACE | paths::WRITERS | paths::GROUP | paths::GROUP_DEAD
-        | paths::GROUP_FINISHED | paths::SHARE_STATES | paths::QUEUES | paths::QUEUE | paths::JOB
-        | paths::SCHEDULES | paths::KV_KEY | paths::KV_STATUS => PLAIN,
-        _ => return None,
-    })
+type Entries = Vec<(&'static Route, RouteCase)>;
+
+fn reads() -> Entries {
+    vec![
+        (&routes::READ_RECORDS, download("offset=0&maxRecords=10000")),
+        (&routes::STREAM_RECORDS, download("offset=0")),
+        (&routes::LIST_KEYS, download("prefix=$key&limit=1000")),
+        (&routes::STREAM_KEYS, download("prefix=$key")),
+        (&routes::LIST_KEY_CHANGES, download("prefix=$key&since=0")),
+        (&routes::GET_JOB_BODY, download("")),
+        (&routes::LIST_JOBS, query("limit=1000")),
+        (&routes::LIST_GROUPS, query("lag=true")),
+        (&routes::GET_HISTORY, query("author=$key&limit=1000")),
+        (&routes::GET_DIFF, query("from=1")),
+        (&routes::GET_LOGS, query("limit=10000")),
+        (&routes::LIST_ACLS, query("resourceName=$topic")),
+    ]
 }
 
-#[rustfmt::skip]
-fn is_deletion(path: &str) -> bool {
-    matches!(
-        path,
-        paths::TOPIC | paths::DELETED_TOPIC | paths::BROKER | paths::USER | paths::USER_CREDENTIAL
-        | paths::USER_TOKEN | paths::USER_ROLE | paths::RAFT_MEMBER | paths::GROUP | paths::QUEUE
-        | paths::JOB | paths::SCHEDULE | paths::KV_KEY | paths::KV_SESSION
-    )
-}
-
-#[rustfmt::skip]
-fn metadata_case(method: &str, path: &str) -> Option<RouteCase> {
+fn metadata_changes() -> Entries {
     let setting = r#""$key":"""#;
+    let settings = list(r#"{"configs":{$items}}"#, setting, COMMAND_BYTES);
+    let topic = r#"{"topicName":"$topic","numPartitions":1,"replicationFactor":1,"configs":{$items}}"#;
+    let acl = r#"{"principal":"User:absent","resourceName":"$key"}"#;
     let partition = r#"{"topicName":"absent","partition":$n}"#;
-    Some(match (method, path) {
-        ("POST", paths::TOPICS) => {
-            let body = r#"{"topicName":"$topic","numPartitions":1,"replicationFactor":1,"configs":{$items}}"#;
-            list(body, setting, COMMAND_BYTES)
-        }
-        ("PATCH", paths::TOPIC | paths::BROKER_CONFIGS | paths::CONFIGS_OF_BROKER | paths::CONFIGS_OF_GROUP) => {
-            list(r#"{"configs":{$items}}"#, setting, COMMAND_BYTES)
-        }
-        ("POST", paths::ACLS) => list(r#"{"remove":[$items]}"#, r#"{"principal":"User:absent","resourceName":"$key"}"#, COMMAND_BYTES),
-        ("POST", paths::ELECTIONS) => RouteCase { items_max: 10_000, ..list(r#"{"partitions":[$items]}"#, partition, COMMAND_BYTES) },
-        ("POST", paths::REASSIGNMENTS) => RouteCase { items_max: 10_000, ..list(r#"{"reassignments":[$items]}"#, partition, COMMAND_BYTES) },
-        ("PUT", paths::USER_PASSWORD | paths::USER_CREDENTIALS | paths::USER_ROLE)
-        | ("PATCH", paths::QUOTAS)
-        | ("POST", paths::DELETED_TOPIC | paths::BROKERS | paths::USER_TOKENS | paths::HEARTBEAT | paths::ISR
-            | paths::SUSPICIONS | paths::INTERNAL_TOPICS | paths::PRODUCER_IDS | paths::TIERS
-            | paths::LEADER_EPOCHS | paths::KEY_REVISION | paths::FEATURES | paths::RAFT_MEMBERS
-            | paths::RAFT_MEMBER_REPLACE
-            | paths::RAFT_TRANSFER_LEADER | paths::AUDIT | paths::STORAGE_METADATA | paths::MARKER_HOLD
-            | paths::COMPACTION_PAUSE) => INVALID,
-        ("PUT", paths::KV_KEY) => list(r#"{"value":[$items]}"#, r#"{"":$n}"#, SMALL_BYTES),
-        ("POST", paths::KV_KEY) => RouteCase { body: r#"{"add":1}"#, ..PLAIN },
-        ("POST", paths::KV_BATCH) => {
-            RouteCase { items_max: 128, ..list(r#"{"do":[$items]}"#, r#"{"get":{"key":"$key"}}"#, LIST_BYTES) }
-        }
-        ("POST", paths::KV_SESSIONS) => RouteCase { body: r#"{"ttlMs":86400000}"#, ..PLAIN },
-        ("POST", paths::KV_SESSION) => PLAIN,
-        _ => return None,
-    })
+    let partitions = |body| RouteCase { items_max: 10_000, ..list(body, partition, COMMAND_BYTES) };
+    let batch = list(r#"{"do":[$items]}"#, r#"{"get":{"key":"$key"}}"#, LIST_BYTES);
+    vec![
+        (&routes::CREATE_TOPIC, list(topic, setting, COMMAND_BYTES)),
+        (&routes::ALTER_TOPIC, settings),
+        (&routes::ALTER_CLUSTER_BROKER_CONFIGS, settings),
+        (&routes::ALTER_BROKER_CONFIGS, settings),
+        (&routes::ALTER_GROUP_CONFIGS, settings),
+        (&routes::ALTER_ACLS, list(r#"{"remove":[$items]}"#, acl, COMMAND_BYTES)),
+        (&routes::ELECT_LEADERS, partitions(r#"{"partitions":[$items]}"#)),
+        (&routes::REASSIGN_PARTITIONS, partitions(r#"{"reassignments":[$items]}"#)),
+        (&routes::PUT_KEY, list(r#"{"value":[$items]}"#, r#"{"":$n}"#, SMALL_BYTES)),
+        (&routes::ADD_TO_KEY, RouteCase { body: r#"{"add":1}"#, ..PLAIN }),
+        (&routes::CHANGE_KEYS, RouteCase { items_max: 128, ..batch }),
+        (&routes::START_SESSION, RouteCase { body: r#"{"ttlMs":86400000}"#, ..PLAIN }),
+        (&routes::RENEW_SESSION, PLAIN),
+    ]
 }
 
-#[rustfmt::skip]
-fn data_case(method: &str, path: &str) -> Option<RouteCase> {
+fn data_changes() -> Entries {
     let name = r#""$key""#;
+    let topic = r#""$topic""#;
     let offset = r#"{"topic":"$topic","partition":0,"offset":$n}"#;
-    Some(match (method, path) {
-        // Only the first partitions exist, so most distinct items have an error in the response.
-        ("POST", paths::RECORDS) => {
-            let write = list(r#"{"records":[$items]}"#, r#"{"value":0,"partition":$n}"#, RECORDS_BYTES);
-            RouteCase { items_max: OBJECTS_MAX, ..write }
-        }
-        ("POST", paths::TRANSACTIONS) => {
-            let item = r#"{"topic":"$topic","records":[{"value":0}]}"#;
-            RouteCase { items_max: OBJECTS_MAX / 3, ..list(r#"{"topics":[$items]}"#, item, COMMAND_BYTES) }
-        }
-        ("POST", paths::IMPORT) => RouteCase { query: "end=0", ..list("[$items]", "0", RECORDS_BYTES) },
-        ("POST", paths::GROUP_OFFSETS) => {
-            list(r#"{"to":"earliest","topics":[$items]}"#, r#"{"topic":"$topic"}"#, SMALL_BYTES)
-        }
-        ("POST", paths::GROUP_POLL) => {
-            let poll = list(r#"{"maxRecords":1000,"leaseMs":100,"topics":[$items]}"#, r#""$topic""#, SMALL_BYTES);
-            RouteCase { items_max: 100, has_large_response: true, ..poll }
-        }
-        ("POST", paths::GROUP_ACK) => list(r#"{"lease":"$group","records":[$items]}"#, offset, LIST_BYTES),
-        ("POST", paths::GROUP_PARTITIONS) => list(r#"{"lease":{"topics":[$items]}}"#, r#""$topic""#, 1 << 20),
-        ("POST", paths::GROUP_REDRIVE) => list(r#"{"ids":[$items]}"#, name, SMALL_BYTES),
-        ("PUT", paths::QUEUE) => INVALID,
-        ("POST", paths::JOBS) => list(r#"{"jobs":[$items]}"#, r#"{"body":0,"id":"$key"}"#, RECORDS_BYTES),
-        ("PUT", paths::JOB) => list("[$items]", r#""$n""#, RECORDS_BYTES),
-        ("PATCH", paths::JOB) => RouteCase { body: r#"{"priority":1}"#, ..PLAIN },
-        ("POST", paths::TAKE_JOBS) => RouteCase { body: r#"{"maxJobs":1000,"leaseMs":100}"#, ..download("") },
-        ("POST", paths::ACK_JOBS) => {
-            let body = r#"{"lease":"11111111-1111-4111-8111-111111111111","jobs":[$items]}"#;
-            RouteCase { items_max: queues::JOBS_MAX, ..list(body, name, LIST_BYTES) }
-        }
-        ("POST", paths::FAIL_JOBS) => {
-            let body = r#"{"lease":"11111111-1111-4111-8111-111111111111","error":"$key","jobs":[$items]}"#;
-            RouteCase { items_max: queues::JOBS_MAX, ..list(body, name, LIST_BYTES) }
-        }
-        ("POST", paths::REDRIVE_JOBS) => {
-            RouteCase { items_max: queues::JOBS_MAX, ..list(r#"{"jobs":[$items]}"#, name, LIST_BYTES) }
-        }
-        ("PUT", paths::SCHEDULE) => list(r#"{"everyMs":1000,"body":[$items]}"#, "$n", LIST_BYTES),
-        _ => return None,
-    })
+    // Only the first partitions exist, so most distinct items have an error in the response.
+    let write = list(r#"{"records":[$items]}"#, r#"{"value":0,"partition":$n}"#, RECORDS_BYTES);
+    let transaction =
+        list(r#"{"topics":[$items]}"#, r#"{"topic":"$topic","records":[{"value":0}]}"#, COMMAND_BYTES);
+    let reset = list(r#"{"to":"earliest","topics":[$items]}"#, r#"{"topic":"$topic"}"#, SMALL_BYTES);
+    let poll = list(r#"{"maxRecords":1000,"leaseMs":100,"topics":[$items]}"#, topic, SMALL_BYTES);
+    let jobs = |body| RouteCase { items_max: queues::JOBS_MAX, ..list(body, name, LIST_BYTES) };
+    vec![
+        (&routes::PRODUCE, RouteCase { items_max: OBJECTS_MAX, ..write }),
+        (&routes::WRITE_TRANSACTION, RouteCase { items_max: OBJECTS_MAX / 3, ..transaction }),
+        (&routes::IMPORT_RECORDS, RouteCase { query: "end=0", ..list("[$items]", "0", RECORDS_BYTES) }),
+        (&routes::RESET_GROUP, reset),
+        (&routes::POLL_GROUP, RouteCase { items_max: 100, has_large_response: true, ..poll }),
+        (&routes::ACK_GROUP, list(r#"{"lease":"$group","records":[$items]}"#, offset, LIST_BYTES)),
+        (&routes::LEAD_GROUP_PARTITIONS, list(r#"{"lease":{"topics":[$items]}}"#, topic, 1 << 20)),
+        (&routes::REDRIVE_DEAD_LETTERS, list(r#"{"ids":[$items]}"#, name, SMALL_BYTES)),
+        (&routes::ENQUEUE_JOBS, list(r#"{"jobs":[$items]}"#, r#"{"body":0,"id":"$key"}"#, RECORDS_BYTES)),
+        (&routes::PUT_JOB, list("[$items]", r#""$n""#, RECORDS_BYTES)),
+        (&routes::CHANGE_JOB, RouteCase { body: r#"{"priority":1}"#, ..PLAIN }),
+        (&routes::TAKE_JOBS, RouteCase { body: r#"{"maxJobs":1000,"leaseMs":100}"#, ..download("") }),
+        (&routes::ACK_JOBS, jobs(r#"{"lease":"11111111-1111-4111-8111-111111111111","jobs":[$items]}"#)),
+        (
+            &routes::FAIL_JOBS,
+            jobs(r#"{"lease":"11111111-1111-4111-8111-111111111111","error":"$key","jobs":[$items]}"#),
+        ),
+        (&routes::REDRIVE_JOBS, jobs(r#"{"jobs":[$items]}"#)),
+        (&routes::PUT_SCHEDULE, list(r#"{"everyMs":1000,"body":[$items]}"#, "$n", LIST_BYTES)),
+    ]
 }
 
-#[rustfmt::skip]
-fn registry_case(method: &str, path: &str) -> Option<RouteCase> {
-    use schemas::routes::{
-        COMPATIBILITY, CONFIG, IMPORT, MIRROR, MODE, SCOPE_CONFIG, SCOPE_MODE, SUBJECT, VERSION_COMPATIBILITY, VERSIONS,
-    };
-    Some(match (method, path) {
-        ("GET", _) => query("deleted=true&details=true&format=resolved"),
-        ("DELETE", _) => PLAIN,
-        ("POST", SUBJECT | VERSIONS | COMPATIBILITY | VERSION_COMPATIBILITY) => {
-            let body = r#"{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[$items]}"}"#;
-            let field = r#"{\"name\":\"f$n\",\"type\":\"int\",\"doc\":\"$key\"}"#;
-            RouteCase { query: "verbose=true", items_max: 20_000, ..list(body, field, 1 << 20) }
-        }
-        ("POST", IMPORT) => {
-            let version = r#"{"subject":"$topic","version":1,"id":1$n,"schema":"\"int\""}"#;
-            list(r#"{"dryRun":true,"versions":[$items]}"#, version, COMMAND_BYTES)
-        }
-        ("PUT", CONFIG | SCOPE_CONFIG | MODE | SCOPE_MODE | MIRROR) => {
-            RouteCase { body: r#"{"compatibility":"$key","mode":"$key","mirror":0}"#, ..PLAIN }
-        }
-        _ => return None,
-    })
+fn registry_changes() -> Entries {
+    let body = r#"{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[$items]}"}"#;
+    let field = r#"{\"name\":\"f$n\",\"type\":\"int\",\"doc\":\"$key\"}"#;
+    let schema = RouteCase { query: "verbose=true", items_max: 20_000, ..list(body, field, 1 << 20) };
+    let version = r#"{"subject":"$topic","version":1,"id":1$n,"schema":"\"int\""}"#;
+    vec![
+        (&registry::LOOK_UP, schema),
+        (&registry::REGISTER, schema),
+        (&registry::CHECK_COMPATIBILITY, schema),
+        (&registry::CHECK_AGAINST_VERSION, schema),
+        (&registry::IMPORT, list(r#"{"dryRun":true,"versions":[$items]}"#, version, COMMAND_BYTES)),
+    ]
 }

@@ -1,7 +1,7 @@
 //! Requests that store data: to make later responses large, and to fill the pools of a cluster.
 
 use drill::DrillError;
-use http_api::paths;
+use http_api::routes;
 use kafka_wire::{
     Request,
     messages::{
@@ -45,12 +45,12 @@ pub(super) enum FilledPool {
 pub fn large_data(own: &OwnResources) -> Result<Vec<WorstRequest>, DrillError> {
     let value = "x".repeat(VALUE_BYTES);
     let records = vec![json!({"value": value, "partition": 0}); RECORDS];
-    let job = format!("{}?create=true", paths::job(&own.topic, &own.key));
+    let job = format!("{}?create=true", routes::DESCRIBE_JOB.path_with(&[&own.topic, &own.key]));
     Ok(vec![
-        rest("POST", &paths::records(&own.topic), &json!({"records": records})),
+        rest("POST", &routes::PRODUCE.path_with(&[&own.topic]), &json!({"records": records})),
         batches::store_bombs(own)?,
         rest("PUT", &job, &json!(value)),
-        rest("PUT", &paths::kv_key(&own.key), &json!({"value": "x".repeat(60_000)})),
+        rest("PUT", &routes::PUT_KEY.path_with(&[&own.key]), &json!({"value": "x".repeat(60_000)})),
         commit(own, own.group.clone())?,
     ])
 }
@@ -60,7 +60,13 @@ pub(super) fn greeting(port: Port) -> Result<WorstRequest, DrillError> {
     if port == Port::Kafka {
         return kafka(0, &ApiVersionsRequest::default());
     }
-    Ok(WorstRequest::rest(paths::LIVEZ.to_owned(), port, "GET", paths::LIVEZ, bytes::Bytes::new()))
+    Ok(WorstRequest::rest(
+        routes::LIVEZ.path.to_owned(),
+        port,
+        "GET",
+        routes::LIVEZ.path,
+        bytes::Bytes::new(),
+    ))
 }
 
 impl FilledPool {
@@ -126,14 +132,16 @@ impl FilledPool {
                 )
             }
             Self::ProducerIds => batches::invented_producers(own, number * 100..(number + 1) * 100),
-            Self::Jobs => {
-                Ok(rest("POST", &paths::jobs(&own.topic), &json!({"jobs": vec![json!({"body": 0}); 500]})))
-            }
+            Self::Jobs => Ok(rest(
+                "POST",
+                &routes::ENQUEUE_JOBS.path_with(&[&own.topic]),
+                &json!({"jobs": vec![json!({"body": 0}); 500]}),
+            )),
             Self::Keys => {
-                let path = paths::kv_key(&format!("{}-{number}", own.key));
+                let path = routes::GET_KEY.path_with(&[&format!("{}-{number}", own.key)]);
                 Ok(rest("PUT", &path, &json!({"value": "x".repeat(60_000)})))
             }
-            Self::KeySessions => Ok(rest("POST", paths::KV_SESSIONS, &json!({"ttlMs": 86_400_000}))),
+            Self::KeySessions => Ok(rest("POST", routes::START_SESSION.path, &json!({"ttlMs": 86_400_000}))),
         }
     }
 }

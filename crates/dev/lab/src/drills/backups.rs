@@ -19,6 +19,7 @@ use drill::{
     DEADLINE, DrillError, DrillRun, broker_name, connect, drills::partition_leaders::find_leader,
     kafka_addresses, patient_client, progress, topics,
 };
+use feature_state::BACKUP_FEATURES;
 use object_storage::ObjectStorage;
 use runtime::clock;
 use tempfile::TempDir;
@@ -115,7 +116,7 @@ impl TopicBackups {
     async fn create(&self) -> Result<Manifest, BackupError> {
         let topics = [self.topic.clone()].into();
         let options = CreateOptions { topics, now_ms: clock::unix_ms(), ..CreateOptions::default() };
-        Ok(create(&self.cluster, &self.storage, &options).await?.manifest)
+        Ok(create(BACKUP_FEATURES, &self.cluster, &self.storage, &options).await?.manifest)
     }
 
     /// Creates a backup while all brokers are running. It must contain all current records.
@@ -143,7 +144,9 @@ impl TopicBackups {
 
     /// Checks the objects of a backup against their checksums.
     async fn check_objects(&self, run: &mut DrillRun<'_>, manifest: &Manifest) -> Result<(), DrillError> {
-        let verified = verify(&self.storage, manifest, None, false).await.map_err(DrillError::failed)?;
+        let verified = verify(BACKUP_FEATURES, &self.storage, manifest, None, false)
+            .await
+            .map_err(DrillError::failed)?;
         run.check("backups are intact", verified.damage.is_empty(), || verified.damage.join("; "));
         Ok(())
     }
@@ -171,7 +174,7 @@ impl TopicBackups {
     }
 
     async fn try_restore(&self, manifest: &Manifest, options: &RestoreOptions) -> Result<(), BackupError> {
-        let plan = RestorePlan::new(&self.cluster, &self.storage, manifest, options).await?;
+        let plan = RestorePlan::new(BACKUP_FEATURES, &self.cluster, &self.storage, manifest, options).await?;
         let report = |_: &str| ();
         restore(&self.cluster, &self.storage, manifest, &plan, options, &report).await.map(drop)
     }

@@ -10,6 +10,7 @@ use drill::{
     kafka_addresses, patient_client, progress,
     topics::{self, log_ends},
 };
+use feature_state::MIRROR_FEATURES;
 use kafka_client::{Address, NewRecord, Producer, ProducerOptions};
 use local_cluster::{Observer, wait_for};
 use mirror::{
@@ -72,7 +73,7 @@ pub(crate) async fn move_and_return(run: &mut DrillRun<'_>) -> Result<(), DrillE
     run.add_timing("the other cluster is complete after", stopped.elapsed());
     let moved = topic.compare(run, &old, &new, CopiedOffsets::Equal).await?;
     let written = topic.write(&new).await?;
-    let back = SwitchBack::new(&mirror, &[], &[]).await.map_err(DrillError::failed)?;
+    let back = SwitchBack::new(MIRROR_FEATURES, &mirror, &[], &[]).await.map_err(DrillError::failed)?;
     let returned = Box::pin(back.run(false, |_| ())).await.map_err(DrillError::failed)?;
     progress!("{} of {written} new records were copied back", returned.records);
     let stored = topic.compare(run, &new, &old, CopiedOffsets::InOrder).await?;
@@ -114,8 +115,9 @@ async fn wait_until_copied(mirror: &Mirror) -> Result<(), DrillError> {
 /// Makes the mirrored topic writable when all conditions are met.
 async fn promote(mirror: &Mirror) -> Result<(), DrillError> {
     let promoted = wait_for("the topic is promoted", MIRROR_DEADLINE, async || {
-        let promotion = Promotion::new(mirror, &[]).await.map_err(|error| error.to_string())?;
-        let unmet = promotion.check(QUIET).await.into_iter().filter(|check| !check.is_met);
+        let promotion =
+            Promotion::new(MIRROR_FEATURES, mirror, &[]).await.map_err(|error| error.to_string())?;
+        let unmet = promotion.check(QUIET, false).await.into_iter().filter(|check| !check.is_met);
         let unmet: Vec<String> = unmet.map(|check| format!("{}: {}", check.subject, check.detail)).collect();
         if !unmet.is_empty() {
             return Err(unmet.join("; "));

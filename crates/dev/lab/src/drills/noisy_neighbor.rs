@@ -15,7 +15,7 @@ use common::{Endpoint, PartitionEpoch, PartitionId};
 use drill::{
     DEADLINE, DrillError, DrillRun, kafka_addresses, patient_client, progress, report::Timing, topics,
 };
-use http_api::{CreateTopicRequest, TopicInfo, acls::AlterAclsRequest, paths, users::CreateTokenRequest};
+use http_api::{CreateTopicRequest, TopicInfo, acls::AlterAclsRequest, routes, users::CreateTokenRequest};
 use kafka_client::Address;
 use local_cluster::{ClusterSpec, Role, wait_for};
 use metadata_client::{HttpRequest, api};
@@ -308,7 +308,7 @@ async fn check_processes(run: &mut DrillRun<'_>) -> Result<(), DrillError> {
                 run.check("brokers stay within 512 MiB", peak < MEMORY_LIMIT_BYTES, detail);
             }
         }
-        let request = HttpRequest::get(format!("{}{}", member.url, paths::METRICS)).timeout(DEADLINE);
+        let request = HttpRequest::get(format!("{}{}", member.url, routes::METRICS.path)).timeout(DEADLINE);
         let Ok(metrics) = run.observer.http().send(request).await else { continue };
         for (name, count) in String::from_utf8_lossy(&metrics.body).lines().filter_map(pool_pressure) {
             run.add_figure(name, count);

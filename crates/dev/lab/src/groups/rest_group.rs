@@ -8,11 +8,10 @@ use std::{
 use common::{Offset, PartitionId};
 use drill::connect;
 use futures_util::FutureExt as _;
-use http::Method;
 use http_api::{
     ErrorCode, Retry,
     group_reading::{AckResponse, TopicPartitionOffset},
-    paths,
+    routes,
 };
 use kafka_client::{Address, Cluster};
 use metadata_client::{Call, CallError, HttpClient};
@@ -102,7 +101,7 @@ async fn read_offsets(group: String, brokers: Vec<String>, history: Arc<SharedHi
     let http = HttpClient::default();
     for broker in brokers.iter().cycle() {
         let begun = Instant::now();
-        let progress: Call<GroupProgress> = Call::read(paths::group(&group));
+        let progress: Call<GroupProgress> = Call::to(&routes::GET_GROUP, &[&group]);
         if let Ok(progress) = progress.timeout(REQUEST_TIMEOUT).send(&http, broker).await {
             let ended = Instant::now();
             let observed =
@@ -163,8 +162,7 @@ impl RestReader {
     /// Polls once and acknowledges the records.
     async fn read(&self, broker: &str) -> Result<(), CallError> {
         let poll = json!({"topics": [self.topic], "maxRecords": 1000, "maxWaitMs": 200, "leaseMs": 5000});
-        let poll: Call<PolledRecords> =
-            Call::leader(Method::POST, paths::group_poll(&self.group)).json(&poll);
+        let poll: Call<PolledRecords> = Call::without_key(&routes::POLL_GROUP, &[&self.group]).json(&poll);
         let polled = poll.timeout(REQUEST_TIMEOUT).send(&self.http, broker).await?;
         let Some(lease) = polled.lease else { return Ok(()) };
         {
@@ -174,7 +172,7 @@ impl RestReader {
             }
         }
         let ack: Call<AckResponse> =
-            Call::leader(Method::POST, paths::group_ack(&self.group)).json(&json!({"lease": lease}));
+            Call::without_key(&routes::ACK_GROUP, &[&self.group]).json(&json!({"lease": lease}));
         let begun = Instant::now();
         let acknowledged = ack.timeout(REQUEST_TIMEOUT).send(&self.http, broker).await?;
         let ended = Instant::now();

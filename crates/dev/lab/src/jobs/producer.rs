@@ -2,10 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::Method;
 use http_api::{
-    paths,
     queues::{JobOutcome, PRIORITY_MAX},
+    routes,
 };
 use metadata_client::Call;
 use runtime::clock::unix_ms;
@@ -51,7 +50,7 @@ pub(super) async fn produce(state: Arc<WorkloadState>, number: usize, pause: Dur
         let jobs: Vec<PlannedJob> = (1..=JOBS_PER_REQUEST).map(plan).collect();
         let requests: Vec<&Value> = jobs.iter().map(|job| &job.request).collect();
         let enqueue: Call<Vec<JobOutcome>> =
-            Call::write(Method::POST, paths::jobs(&state.target)).json(&json!({"jobs": requests}));
+            Call::to(&routes::ENQUEUE_JOBS, &[&state.target]).json(&json!({"jobs": requests}));
         let outcomes = match state.rest.call(enqueue).await {
             Ok(outcomes) => outcomes,
             Err(error) => {

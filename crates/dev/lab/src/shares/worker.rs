@@ -3,11 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::{Offset, PartitionId};
-use http::Method;
 use http_api::{
     ErrorCode,
     group_reading::{AckRefusal, AckRequest, AckResponse, RefusedRecord, TopicPartitionOffset},
-    paths,
+    routes,
 };
 use metadata_client::Call;
 use serde::Deserialize;
@@ -156,7 +155,7 @@ impl Worker {
             "topics": topics, "maxRecords": records_max, "maxWaitMs": WAIT_MS, "leaseMs": LEASE_MS
         });
         let poll: Call<PolledRecords> =
-            Call::leader(Method::POST, paths::group_poll(&self.state.target.group)).json(&request);
+            Call::without_key(&routes::POLL_GROUP, &[&self.state.target.group]).json(&request);
         // If the response is lost, its records stay leased.
         let begun = Instant::now();
         let polled = match self.state.rest.call(poll).await {
@@ -193,7 +192,7 @@ impl Worker {
             release: matches!(reply, Reply::AcceptAndRelease),
             lease_ms: None,
         };
-        Call::leader(Method::POST, paths::group_ack(&self.state.target.group)).json(&request)
+        Call::without_key(&routes::ACK_GROUP, &[&self.state.target.group]).json(&request)
     }
 
     async fn reply(&self, lease: &str, records: &[Position], reply: Reply) {

@@ -11,6 +11,7 @@ use backup::{
     restore::{RestoreOptions, plan::RestorePlan, restore},
 };
 use fastrand::Rng;
+use feature_state::BACKUP_FEATURES;
 use metadata_client::api;
 use object_storage::SimulatedStorage;
 use runtime::clock::{timestamp_ms, unix_ms};
@@ -86,7 +87,8 @@ impl Backups<'_> {
     async fn create(&self, topics: &[&str]) -> Attempt<CompleteBackup> {
         let topics = topics.iter().map(|name| (*name).to_owned()).collect();
         let options = CreateOptions { topics, now_ms: unix_ms(), ..CreateOptions::default() };
-        let manifest = create(&self.source, &self.store.clone().into(), &options).await?.manifest;
+        let manifest =
+            create(BACKUP_FEATURES, &self.source, &self.store.clone().into(), &options).await?.manifest;
         tracing::info!("backup {} has {:?}", manifest.id, manifest.partitions().collect::<Vec<_>>());
         if let Some(missing) = manifest.partitions().find_map(|partition| partition.missing.first()) {
             return Err(format!("it lacks {missing:?}").into());
@@ -135,7 +137,8 @@ impl Backups<'_> {
 
     async fn restore(&self, manifest: &Manifest, options: &RestoreOptions) -> Attempt<()> {
         let storage = &self.store.clone().into();
-        let plan = Box::pin(RestorePlan::new(&self.source, storage, manifest, options)).await?;
+        let plan =
+            Box::pin(RestorePlan::new(BACKUP_FEATURES, &self.source, storage, manifest, options)).await?;
         restore(&self.source, storage, manifest, &plan, options, &|_| ()).await?;
         Ok(())
     }

@@ -4,9 +4,9 @@ use common::{BrokerId, Offset};
 use http_api::{
     AlterTopicRequest, StorageStatus,
     elections::{ElectLeadersRequest, PartitionRef},
-    paths,
     query::{Consistency, ReadQuery},
     reassignments::{ReassignRequest, ReassignmentRequest},
+    routes,
 };
 use kafka_client::TopicPartition;
 use metadata_client::{Call, api};
@@ -92,7 +92,7 @@ impl CheckedTopic<'_> {
         let metadata = &self.client.metadata;
         let latest = api::quotas().query(&ReadQuery { consistency: Consistency::Linearizable });
         let version = metadata.call(&latest).await?.metadata_version;
-        let status: Call<StorageStatus> = Call::read(paths::STORAGE_STATUS);
+        let status: Call<StorageStatus> = Call::to(&routes::STORAGE_STATUS, &[]);
         // The second round waits for a broker that was paused right after the first one.
         for _ in 0..2 {
             sleep_ms(APPLY_MS).await;

@@ -148,7 +148,7 @@ impl SimCluster {
 
     /// Waits until a server is ready and has a controller.
     pub async fn wait_until_ready(&self, server: u16) {
-        let request = HttpRequest::get(format!("{}{}", self.url(server), http_api::paths::READYZ));
+        let request = HttpRequest::get(format!("{}{}", self.url(server), http_api::routes::READYZ.path));
         eventually(&format!("{server} is ready"), async || {
             let response = self.metadata.http().send(request.clone()).await.ok();
             let readiness = response.and_then(|it| it.json::<http_api::Readiness>().ok());

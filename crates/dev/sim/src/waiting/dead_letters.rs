@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use common::PartitionId;
 use http::Method;
-use http_api::paths;
+use http_api::routes;
 use metadata_client::Call;
 use serde_json::{Value, json};
 
@@ -57,11 +57,11 @@ async fn work(client: &TopicClient) -> Infallible {
 async fn poll_and_reject(client: &TopicClient) -> Attempt<()> {
     let post = |path: String, body: Value| Call::<Value>::leader(Method::POST, path).json(&body);
     let poll = json!({"topics": [TOPIC], "maxRecords": 100, "maxWaitMs": 1_000, "leaseMs": 2_000});
-    let polled = client.call_broker(&post(paths::group_poll(GROUP), poll)).await?;
+    let polled = client.call_broker(&post(routes::POLL_GROUP.path_with(&[&GROUP]), poll)).await?;
     // Some leases expire instead.
     if let Some(lease) = polled.get("lease").filter(|lease| lease.is_string() && fastrand::u8(0..8) > 0) {
         let rejection = json!({"lease": lease, "reject": true, "error": "no address"});
-        client.call_broker(&post(paths::group_ack(GROUP), rejection)).await?;
+        client.call_broker(&post(routes::ACK_GROUP.path_with(&[&GROUP]), rejection)).await?;
     }
     Ok(())
 }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use http::Method;
 use http_api::{
-    paths,
     queues::{AckJobsRequest, PutQueueRequest, ScheduleInfo, TakeRequest},
+    routes,
 };
 use metadata_client::{Call, api::queues};
 use runtime::clock::timestamp_ms;
@@ -19,7 +18,7 @@ const EVERY_MS: i64 = 1_000;
 
 /// Works until it has received all jobs up to the repair.
 pub(crate) async fn run(client: &TopicClient) -> Result<(), String> {
-    let schedule: Call<ScheduleInfo> = Call::write(Method::PUT, paths::schedule(QUEUE, "report"))
+    let schedule: Call<ScheduleInfo> = Call::to(&routes::PUT_SCHEDULE, &[&QUEUE, &"report"])
         .json(&json!({"everyMs": EVERY_MS, "body": BODY}));
     let create = async || {
         let settings = PutQueueRequest { max_attempts: Some(100), ..PutQueueRequest::default() };

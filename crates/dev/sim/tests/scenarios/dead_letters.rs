@@ -510,7 +510,7 @@ fn pending_dead_letters_prevent_a_reset_and_a_deletion() {
         set_group_config(&broker, TOPIC_SETTING, "missing").await;
         reject_next(&broker).await;
         let reset = json!({"to": http_api::groups::ResetTo::Latest, "dryRun": false});
-        let reset = broker.post(&http_api::paths::group_offsets("g"), &reset).await;
+        let reset = broker.post(&http_api::routes::RESET_GROUP.path_with(&[&"g"]), &reset).await;
         for refused in [reset, broker.delete("/api/v1/groups/g").await] {
             assert_eq!(refused.json::<Value>().unwrap()["code"], "DEAD_LETTERS_PENDING");
         }

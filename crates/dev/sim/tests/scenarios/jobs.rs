@@ -100,7 +100,7 @@ fn a_broker_updates_its_metadata_before_it_reports_a_missing_queue_or_group() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start_with(cluster, without_heartbeats(cluster)).await;
         wait_until_offline(cluster, 101).await;
-        let group = http_api::paths::group("g");
+        let group = http_api::routes::GET_GROUP.path_with(&[&"g"]);
         for (id, path, expected) in [(102, MAIL, "UNKNOWN_QUEUE"), (103, group.as_str(), "UNKNOWN_GROUP")] {
             cluster.start_brokers(&[id], &[]).await;
             let missed = cluster.call(api::latest_cluster()).await.version;

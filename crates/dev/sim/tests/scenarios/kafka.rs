@@ -135,8 +135,8 @@ fn clients_cannot_connect_before_the_metadata_lists_the_broker() {
 fn the_controller_in_the_metadata_is_one_of_its_brokers() {
     scenario(async |cluster| {
         // The broker is fenced after one session timeout, and still pulls the metadata.
-        let settings =
-            Settings { metadata_refresh: Duration::from_millis(100), ..without_heartbeats(cluster) };
+        let mut settings = without_heartbeats(cluster);
+        settings.timings.metadata_refresh = Duration::from_millis(100);
         let broker = BrokerFixture::start_with(cluster, settings).await;
         cluster.start_brokers(&[100, 102], &[]).await;
         let mut client = Client::new(&broker).await;
@@ -638,7 +638,8 @@ fn http_clients_get_an_explanation() {
 #[test]
 fn a_broker_with_old_metadata_does_not_deny_an_existing_topic() {
     scenario(async |cluster| {
-        let settings = Settings { metadata_refresh: Duration::from_secs(3), ..without_heartbeats(cluster) };
+        let mut settings = without_heartbeats(cluster);
+        settings.timings.metadata_refresh = Duration::from_secs(3);
         let broker = BrokerFixture::start_with(cluster, settings).await;
         cluster.start_brokers(&[102], &[]).await;
         let mut client = Client::new(&broker).await;

@@ -70,8 +70,8 @@ fn heartbeats_are_sent_every_500_ms_and_contain_the_metadata_version() {
 #[test]
 fn heartbeats_have_the_configured_interval() {
     scenario(async |cluster| {
-        let heartbeat_interval = Duration::from_millis(200);
-        let settings = Settings { heartbeat_interval, ..cluster.broker_settings(101, &[]) };
+        let mut settings = cluster.broker_settings(101, &[]);
+        settings.timings.heartbeat = Duration::from_millis(200);
         assert_heartbeats(cluster, settings, 200).await;
     });
 }

@@ -1,10 +1,10 @@
 //! The REST API of a broker: valid responses for any request, health and the OpenAPI document.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method};
-use http_api::{ErrorCode, Problem, paths};
+use http_api::{ErrorCode, Problem, route::Server, routes};
 use metadata_client::{HttpClient, HttpRequest, HttpResponse};
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario};
@@ -24,7 +24,7 @@ async fn send(broker: &BrokerFixture, method: Method, path: &str, body: Option<V
 }
 
 async fn push(broker: &BrokerFixture, body: &Value) -> HttpResponse {
-    send(broker, Method::POST, paths::STORAGE_METADATA, Some(body.to_string().into_bytes())).await
+    send(broker, Method::POST, routes::PUSH_METADATA.path, Some(body.to_string().into_bytes())).await
 }
 
 fn problem(response: &HttpResponse) -> Problem {
@@ -78,7 +78,7 @@ fn invalid_pushes_are_refused_with_the_name_of_the_field() {
         for bytes in
             [b"".to_vec(), b"{".to_vec(), b"\xff\xfe".to_vec(), b"{} {}".to_vec(), b"[[[[".repeat(999)]
         {
-            let response = send(&broker, Method::POST, paths::STORAGE_METADATA, Some(bytes)).await;
+            let response = send(&broker, Method::POST, routes::PUSH_METADATA.path, Some(bytes)).await;
             assert_eq!(problem(&response).code, ErrorCode::InvalidRequest);
         }
         assert_eq!(broker.status().await.controller, None);
@@ -104,7 +104,7 @@ fn a_broker_without_metadata_does_not_report_an_empty_registry() {
 fn large_bodies_unknown_paths_and_unsupported_methods_are_refused() {
     scenario(async |cluster| {
         let broker = broker_without_quorum(cluster).await;
-        let large = send(&broker, Method::POST, paths::STORAGE_METADATA, Some(vec![b' '; 1 << 20])).await;
+        let large = send(&broker, Method::POST, routes::PUSH_METADATA.path, Some(vec![b' '; 1 << 20])).await;
         assert_eq!(problem(&large).code, ErrorCode::PayloadTooLarge);
         assert_eq!(problem(&large).fields["bound"], 65_536);
         for path in ["/api", "/api/v1/storage", "/api/v1/storage/metadata/", "/%00", "/api/v1/storage/../x"] {
@@ -124,12 +124,12 @@ fn large_bodies_unknown_paths_and_unsupported_methods_are_refused() {
             assert!(problem(&response).detail.ends_with(hint), "{}", problem(&response).detail);
         }
         for (method, path) in [
-            (Method::GET, paths::STORAGE_METADATA),
-            (Method::DELETE, paths::STORAGE_STATUS),
-            (Method::POST, paths::READYZ),
-            (Method::PATCH, paths::METRICS),
-            (Method::PUT, paths::OPENAPI),
-            (Method::POST, paths::LIVEZ),
+            (Method::GET, routes::PUSH_METADATA.path),
+            (Method::DELETE, routes::STORAGE_STATUS.path),
+            (Method::POST, routes::READYZ.path),
+            (Method::PATCH, routes::METRICS.path),
+            (Method::PUT, routes::OPENAPI.path),
+            (Method::POST, routes::LIVEZ.path),
         ] {
             let response = send(&broker, method.clone(), path, None).await;
             assert_eq!(problem(&response).code, ErrorCode::MethodNotAllowed, "{method} {path}");
@@ -144,7 +144,7 @@ fn a_request_for_another_cluster_is_refused() {
         let broker = broker_without_quorum(cluster).await;
         let own = cluster.broker_settings(101, &[]).cluster_id.0;
         for (cluster_id, is_refused) in [(own.as_str(), false), ("other", true), ("\u{fc}", true)] {
-            let mut request = HttpRequest::get(format!("{}{}", broker.url(), paths::STORAGE_STATUS));
+            let mut request = HttpRequest::get(format!("{}{}", broker.url(), routes::STORAGE_STATUS.path));
             let value = HeaderValue::from_bytes(cluster_id.as_bytes()).unwrap();
             request.headers.push((HeaderName::from_static("x-cluster-id"), value));
             let response = HttpClient::default().send(request).await.unwrap();
@@ -194,57 +194,16 @@ fn a_broker_needs_a_controller_only_to_become_ready() {
 fn the_openapi_document_contains_every_route() {
     scenario(async |cluster| {
         let broker = broker_without_quorum(cluster).await;
-        let document: Value = broker.get(paths::OPENAPI).await.json().unwrap();
-        let documented: Vec<&String> = document["paths"].as_object().unwrap().keys().collect();
-        let routes = [
-            paths::WOULD_REFUSE,
-            paths::AUDIT,
-            paths::COMPACTION_PAUSE,
-            paths::CONNECTIONS,
-            paths::GROUPS,
-            paths::GROUP,
-            paths::GROUP_ACK,
-            paths::GROUP_DEAD,
-            paths::GROUP_FINISHED,
-            paths::GROUP_OFFSETS,
-            paths::GROUP_PARTITIONS,
-            paths::GROUP_POLL,
-            paths::GROUP_REDRIVE,
-            paths::LOGS,
-            paths::QUEUES,
-            paths::QUEUE,
-            paths::ACK_JOBS,
-            paths::FAIL_JOBS,
-            paths::JOBS,
-            paths::JOB,
-            paths::JOB_BODY,
-            paths::REDRIVE_JOBS,
-            paths::SCHEDULES,
-            paths::SCHEDULE,
-            paths::TAKE_JOBS,
-            paths::SHARE_STATES,
-            paths::STORAGE_BLOCKED_GROUPS,
-            paths::STORAGE_HOLDS,
-            paths::STORAGE_LOGS,
-            paths::STORAGE_METADATA,
-            paths::STORAGE_SETTINGS,
-            paths::STORAGE_SNAPSHOT,
-            paths::STORAGE_STATUS,
-            paths::IMPORT,
-            paths::PARTITION_RECORDS,
-            paths::RECORD_TRACE,
-            paths::RECORDS,
-            paths::STREAM,
-            paths::WRITERS,
-            paths::TRANSACTIONS,
-            paths::MARKER_HOLD,
-            paths::METRICS,
-            paths::READYZ,
-        ];
-        assert_eq!(documented, routes);
+        let document: Value = broker.get(routes::OPENAPI.path).await.json().unwrap();
+        let documented: BTreeSet<&str> =
+            document["paths"].as_object().unwrap().keys().map(String::as_str).collect();
+        let rows = routes::all().filter(|route| route.server == Server::Broker);
+        assert_eq!(documented, rows.map(|route| route.path).collect());
         assert!(document["components"]["schemas"]["MetadataPush"].is_object());
         // The types of both responses have the same name in Rust.
-        for (path, field) in [(paths::GROUP_REDRIVE, "deadLetters"), (paths::REDRIVE_JOBS, "jobs")] {
+        for (path, field) in
+            [(routes::REDRIVE_DEAD_LETTERS.path, "deadLetters"), (routes::REDRIVE_JOBS.path, "jobs")]
+        {
             let content = &document["paths"][path]["post"]["responses"]["200"]["content"];
             let reference = content["application/json"]["schema"]["$ref"].as_str().unwrap();
             let schema = document.pointer(reference.trim_start_matches('#')).unwrap();

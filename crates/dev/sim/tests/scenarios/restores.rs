@@ -9,6 +9,7 @@ use backup::{
     manifest::Manifest,
     restore::{BackupPart, RestoreOptions, plan::RestorePlan, restore},
 };
+use feature_state::BACKUP_FEATURES;
 use futures_util::{StreamExt as _, stream};
 use http_api::{broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
 use kafka_wire::messages::{
@@ -81,7 +82,7 @@ impl Recovery {
         let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
         let source = source(cluster).await;
         let storage = store.clone().into();
-        let (created, ()) = tokio::join!(create(&source, &storage, &options), work);
+        let (created, ()) = tokio::join!(create(BACKUP_FEATURES, &source, &storage, &options), work);
         let manifest = created.unwrap().manifest;
         cluster.crash(101).await;
         cluster.restart_with_database(1, true).await;
@@ -93,7 +94,9 @@ impl Recovery {
     async fn restore(&self, options: RestoreOptions) {
         let target = source(&self.broker.cluster).await;
         let storage = self.store.clone().into();
-        let plan = Box::pin(RestorePlan::new(&target, &storage, &self.manifest, &options)).await.unwrap();
+        let plan = Box::pin(RestorePlan::new(BACKUP_FEATURES, &target, &storage, &self.manifest, &options))
+            .await
+            .unwrap();
         restore(&target, &storage, &self.manifest, &plan, &options, &|_| ()).await.unwrap();
     }
 }
@@ -216,7 +219,8 @@ fn a_queue_is_not_restored_for_a_delay_topic_from_another_backup() {
         let target = source(cluster).await;
         let storage = recovery.store.into();
         let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
-        let plan = Box::pin(RestorePlan::new(&target, &storage, &other, &options)).await.unwrap();
+        let plan =
+            Box::pin(RestorePlan::new(BACKUP_FEATURES, &target, &storage, &other, &options)).await.unwrap();
         assert!(plan.conflicts.concat().contains("delay topic `later` was restored from backup"), "{plan:?}");
     });
 }
@@ -302,7 +306,10 @@ fn a_resumed_restore_refuses_a_dead_letter_topic_that_a_broker_has_created() {
         let target = source(cluster).await;
         let storage = recovery.store.clone().into();
         let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
-        let plan = Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
+        let plan =
+            Box::pin(RestorePlan::new(BACKUP_FEATURES, &target, &storage, &recovery.manifest, &options))
+                .await
+                .unwrap();
         let refused = restore(&target, &storage, &recovery.manifest, &plan, &options, &|_| ()).await;
         assert!(refused.unwrap_err().to_string().contains("`--skip dlq.g`"), "{plan:?}");
         assert!(find_topic(cluster, "other").await.is_none());
@@ -442,12 +449,16 @@ fn a_resumed_restore_completes_a_group_with_a_pending_dead_letter() {
         let storage = recovery.store.clone().into();
         let options = RestoreOptions { read_only: true, ..RestoreOptions::default() };
         let mut plan =
-            Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
+            Box::pin(RestorePlan::new(BACKUP_FEATURES, &target, &storage, &recovery.manifest, &options))
+                .await
+                .unwrap();
         plan.topics.retain(|topic| topic.name != "z");
         restore(&target, &storage, &recovery.manifest, &plan, &options, &|_| ()).await.unwrap();
         let options = RestoreOptions { resume: true, ..RestoreOptions::default() };
         let mut plan =
-            Box::pin(RestorePlan::new(&target, &storage, &recovery.manifest, &options)).await.unwrap();
+            Box::pin(RestorePlan::new(BACKUP_FEATURES, &target, &storage, &recovery.manifest, &options))
+                .await
+                .unwrap();
         plan.topics.iter_mut().find(|topic| topic.name == "a").unwrap().is_complete = false;
 
         let restored =
@@ -500,14 +511,14 @@ fn a_backup_fails_while_groups_have_no_coordinator() {
         let source = source(cluster).await;
         let storage = SimulatedStorage::new().into();
         let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
-        let error = create(&source, &storage, &options).await.unwrap_err().to_string();
+        let error = create(BACKUP_FEATURES, &source, &storage, &options).await.unwrap_err().to_string();
         assert!(error.contains("__consumer_offsets-0 has no leader"), "{error}");
         assert!(source.groups().await.is_err());
 
         create_topic(cluster, "solo", 1, &[102]).await;
         let topics = ["solo".to_owned()].into();
         let options = CreateOptions { topics, allow_missing_groups: true, ..options };
-        let manifest = create(&source, &storage, &options).await.unwrap().manifest;
+        let manifest = create(BACKUP_FEATURES, &source, &storage, &options).await.unwrap().manifest;
         assert!(manifest.topic("solo").is_some() && !manifest.is_complete(), "{manifest:?}");
         assert!(manifest.missing_groups.unwrap().contains("__consumer_offsets-0 has no leader"));
     });
@@ -560,7 +571,8 @@ fn a_backup_of_many_groups_has_whole_transactions() {
         commits.buffer_unordered(100).count().await;
         assert_eq!(source.groups().await.unwrap().len(), GROUPS);
         let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
-        let created = create(&source, &SimulatedStorage::new().into(), &options).await.unwrap();
+        let created =
+            create(BACKUP_FEATURES, &source, &SimulatedStorage::new().into(), &options).await.unwrap();
         assert!(created.manifest.has_whole_transactions);
     });
 }
@@ -588,7 +600,8 @@ fn a_backup_waits_for_a_failover_or_a_restart() {
                     cluster.start(101).await;
                     cluster.wait_until_ready(101).await;
                 };
-                let (created, ()) = tokio::join!(create(&source, &storage, &options), Box::pin(crash));
+                let (created, ()) =
+                    tokio::join!(create(BACKUP_FEATURES, &source, &storage, &options), Box::pin(crash));
                 let is_complete = created.as_ref().is_ok_and(|created| created.manifest.is_complete());
                 assert!(is_complete, "{brokers:?}, crash after {delay_ms} ms: {created:?}");
             }

@@ -5,10 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use common::{BrokerId, SchemaId, topic_name::SCHEMA_REGISTRY_TOPIC};
 use futures_util::future::join_all;
 use http::Method;
-use http_api::{
-    AlterTopicRequest, CreateTopicRequest,
-    schemas::{RegistryQuery, SchemaRequest, Subject},
-};
+use http_api::{AlterTopicRequest, CreateTopicRequest, schemas::RegistryQuery};
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -17,6 +14,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::{HttpClient, HttpRequest, RegistryClient, api};
+use registry::{SchemaRequest, Subject};
 use serde_json::{Value, json};
 use sim::{SimCluster, scenario, sleep_ms};
 

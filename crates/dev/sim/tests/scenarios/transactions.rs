@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use common::{Audience, BrokerId, BrokerKey, Offset, PartitionId, TopicId};
-use http_api::{paths, topics::RestoreTopicRequest};
+use http_api::{routes, topics::RestoreTopicRequest};
 use kafka_client::{
     ClusterOptions, Consumer, ConsumerOptions, GroupMetadata, IsolationLevel, NewRecord, ProducerOptions,
     StartAt, TopicPartition, TransactionError, TransactionOptions, TransactionalProducer,
@@ -331,7 +331,7 @@ fn markers_with_a_forged_proof_are_refused() {
 
 /// Returns the committed values of `orders-0`.
 async fn committed_values(broker: &BrokerFixture) -> Vec<String> {
-    let path = paths::partition_records("orders", PartitionId(0));
+    let path = routes::READ_RECORDS.path_with(&[&"orders", &PartitionId(0)]);
     let page: Value = broker.get(&format!("{path}?isolation=readCommitted")).await.json().unwrap();
     let records = page["records"].as_array().unwrap().iter();
     records.map(|record| record["value"].as_str().unwrap().to_owned()).collect()
@@ -347,7 +347,7 @@ fn a_rest_request_writes_to_several_topics_or_to_none() {
                 {"topic": "orders", "records": [{"value": order, "partition": 0}]},
                 {"topic": "payments", "records": [{"value": "paid", "partition": partition}]},
             ]);
-            let response = broker.post(paths::TRANSACTIONS, &json!({"topics": topics})).await;
+            let response = broker.post(routes::WRITE_TRANSACTION.path, &json!({"topics": topics})).await;
             (response.status.as_u16(), response.json::<Value>().unwrap())
         };
         let (status, written) = write("first", 0).await;

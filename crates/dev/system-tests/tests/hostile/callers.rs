@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, TcpListener};
 use common::{BrokerEpoch, BrokerId, BrokerKey, BrokerStatus, Offset, PartitionId, TopicId};
 use http_api::{
     BrokerInfo, CreateTopicRequest, ErrorCode, HeartbeatRequest, MetadataPush, PushAck,
-    RegisterBrokerRequest, StorageStatus, UpdateType, isr::AlterIsrRequest, paths,
-    producer_ids::AllocateProducerIdsRequest,
+    RegisterBrokerRequest, StorageStatus, UpdateType, isr::AlterIsrRequest,
+    producer_ids::AllocateProducerIdsRequest, routes,
 };
 use kafka_client::{Address, Connection, ConnectionOptions, NewRecord, Producer, ProducerOptions};
 use kafka_wire::{
@@ -61,7 +61,8 @@ async fn forged_pushes_change_nothing(cluster: &mut Cluster) {
             timestamp: 0,
         };
         for broker in &cluster.config().brokers {
-            let request = HttpRequest::post_json(format!("{}{}", broker.url, paths::STORAGE_METADATA), &push);
+            let request =
+                HttpRequest::post_json(format!("{}{}", broker.url, routes::PUSH_METADATA.path), &push);
             let reply = cluster.client().http().send(request).await.unwrap();
             let ack: PushAck = reply.json().unwrap();
             assert!(!ack.success && !ack.applied, "{ack:?}");
@@ -72,7 +73,7 @@ async fn forged_pushes_change_nothing(cluster: &mut Cluster) {
     let running = cluster.observer().without(&[former.id]);
     within_one_term(&running, async |next| {
         for broker in &cluster.config().brokers {
-            let url = format!("{}{}", broker.url, paths::STORAGE_STATUS);
+            let url = format!("{}{}", broker.url, routes::STORAGE_STATUS.path);
             let reply = cluster.client().http().send(HttpRequest::get(url)).await.unwrap();
             let status: StorageStatus = reply.json().unwrap();
             let followed = status.controller.as_ref().map(|controller| (controller.id, controller.term));

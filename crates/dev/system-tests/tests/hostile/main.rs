@@ -34,7 +34,7 @@ use std::{
 use http_api::CreateTopicRequest;
 use metadata_client::api;
 use runtime::metrics::ProcessMetrics;
-use testkit::{Cluster, Storage, dmq};
+use testkit::{Cluster, Storage, dmq, is_long_run};
 
 use attacks::Attacks;
 use bystander::Bystander;
@@ -52,11 +52,6 @@ const SLOW: usize = 500;
 /// parts of their requests. It is far below the limit for requests in memory
 /// (`queued.max.request.bytes`, 128 MiB).
 const GROWTH_BYTES_MAX: u64 = 96 << 20;
-
-/// Whether `cargo xtask long hostile` runs the tests: with more rounds, more data and longer waits.
-pub(crate) fn is_long_run() -> bool {
-    std::env::var_os("DMQ_HOSTILE_LONG").is_some()
-}
 
 /// A topic with one replica.
 pub(crate) fn topic(name: &str, partitions: i64) -> CreateTopicRequest {

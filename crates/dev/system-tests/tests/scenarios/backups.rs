@@ -13,6 +13,7 @@ use backup::{
     verify::verify,
 };
 use common::{LeaderEpoch, Offset, PartitionId};
+use feature_state::BACKUP_FEATURES;
 use http_api::{acls::AlterAclsRequest, kv::ChangesQuery, topics::RaiseLeaderEpochsRequest};
 use kafka_client::{
     GroupMetadata, NewRecord, ProducerOptions, TopicPartition, TransactionOptions, TransactionalProducer,
@@ -137,7 +138,7 @@ async fn back_up_slowly(
     let listed = simulated.requests() + 3;
     let options = CreateOptions { now_ms, ..CreateOptions::default() };
     simulated.set_read_latency(Duration::from_secs(3));
-    let mut backup = pin!(create(source, &storage, &options));
+    let mut backup = pin!(create(BACKUP_FEATURES, source, &storage, &options));
     tokio::select! {
         _ = &mut backup => panic!("the backup did not wait for the storage"),
         () = wait_until("the cut is read", DEADLINE, async || simulated.requests() >= listed) => {}
@@ -176,7 +177,7 @@ async fn a_backup_begins_again_if_compaction_was_not_paused() {
     let source = Source::find(controllers).await.unwrap();
     let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
-    create(&source, &storage, &CreateOptions::default()).await.unwrap();
+    create(BACKUP_FEATURES, &source, &storage, &CreateOptions::default()).await.unwrap();
     let replace = async |old: &str| {
         for _ in 0..3 {
             write_state(&shell, "new").await;
@@ -211,7 +212,7 @@ async fn a_backup_begins_again_if_compaction_was_not_paused() {
     // A dead broker cannot pause, but it cannot send records either.
     cluster.kill(if leader == "broker-101" { "broker-102" } else { "broker-101" }).await;
     let options = CreateOptions { full: true, now_ms: 3, ..CreateOptions::default() };
-    let manifest = create(&source, &storage, &options).await.unwrap().manifest;
+    let manifest = create(BACKUP_FEATURES, &source, &storage, &options).await.unwrap().manifest;
     assert!(manifest.is_complete() && last_offset(&manifest) == Some(8), "{manifest:?}");
 }
 
@@ -230,7 +231,7 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
     let simulated = testkit::simulated_storage();
     let storage = ObjectStorage::from(simulated.clone());
     let options = |now_ms| CreateOptions { now_ms, ..CreateOptions::default() };
-    create(&source, &storage, &options(1)).await.unwrap();
+    create(BACKUP_FEATURES, &source, &storage, &options(1)).await.unwrap();
 
     // The second backup stops after its cut, while it reads the first manifest.
     write("old").await;
@@ -249,13 +250,16 @@ async fn backups_are_complete_despite_compaction_and_lost_objects() {
 
     // Backups without new records share all objects.
     run(&shell, &["topic", "config", "state", "-c", "cleanup.policy=delete"]).await;
-    let third = create(&source, &storage, &options(3)).await.unwrap().manifest;
-    assert_eq!(create(&source, &storage, &options(4)).await.unwrap().new_bytes, 0);
-    let full = create(&source, &storage, &CreateOptions { full: true, ..options(5) }).await.unwrap().manifest;
+    let third = create(BACKUP_FEATURES, &source, &storage, &options(3)).await.unwrap().manifest;
+    assert_eq!(create(BACKUP_FEATURES, &source, &storage, &options(4)).await.unwrap().new_bytes, 0);
+    let full = create(BACKUP_FEATURES, &source, &storage, &CreateOptions { full: true, ..options(5) })
+        .await
+        .unwrap()
+        .manifest;
     assert!(full.objects().all(|new| third.objects().all(|old| old.name != new.name)));
     assert!(simulated.lose(&full.objects().next().unwrap().name));
-    let next = create(&source, &storage, &options(6)).await.unwrap().manifest;
-    assert!(verify(&storage, &next, None, false).await.unwrap().damage.is_empty());
+    let next = create(BACKUP_FEATURES, &source, &storage, &options(6)).await.unwrap().manifest;
+    assert!(verify(BACKUP_FEATURES, &storage, &next, None, false).await.unwrap().damage.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -277,11 +281,11 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
     let manifest = loop {
         simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
         let options = CreateOptions { full: true, now_ms: stop, ..CreateOptions::default() };
-        let created = create(&source, &storage, &options).await;
+        let created = create(BACKUP_FEATURES, &source, &storage, &options).await;
         simulated.recover();
         for id in manifest::ids(&storage).await.unwrap() {
             let manifest = Manifest::read(&storage, &id).await.unwrap();
-            let damage = verify(&storage, &manifest, None, false).await.unwrap().damage;
+            let damage = verify(BACKUP_FEATURES, &storage, &manifest, None, false).await.unwrap().damage;
             assert!(damage.is_empty() && manifest.objects().count() == 2, "request {stop}: {damage:?}");
         }
         match created {
@@ -303,7 +307,8 @@ async fn backups_and_restorations_can_stop_at_any_request_to_the_storage() {
             let new_name = Some(name.clone());
             let options =
                 RestoreOptions { topics, new_name, resume, with_offsets: true, ..RestoreOptions::default() };
-            let plan = RestorePlan::new(&source, &storage, &manifest, &options).await.unwrap();
+            let plan =
+                RestorePlan::new(BACKUP_FEATURES, &source, &storage, &manifest, &options).await.unwrap();
             if !resume {
                 simulated.fail_at(simulated.requests() + stop, Fault::FromHere);
             }
@@ -356,7 +361,8 @@ async fn a_restore_can_fill_the_memory_of_groups_and_resumes_after_a_refusal() {
     let groups = fill_groups(&source.cluster, share).await;
     assert!(groups > share + share / 4, "one client gets {share} of {groups} groups");
     let storage = ObjectStorage::from(testkit::simulated_storage());
-    let manifest = create(&source, &storage, &CreateOptions::default()).await.unwrap().manifest;
+    let manifest =
+        create(BACKUP_FEATURES, &source, &storage, &CreateOptions::default()).await.unwrap().manifest;
 
     let (new, shell, target) = Box::pin(start_with_little_memory("other")).await;
     let unused = ["unused-1", "unused-2"];
@@ -366,7 +372,7 @@ async fn a_restore_can_fill_the_memory_of_groups_and_resumes_after_a_refusal() {
     let attempt = async |resume: bool| {
         let options =
             RestoreOptions { topics: vec!["orders".to_owned()], resume, ..RestoreOptions::default() };
-        let plan = RestorePlan::new(&target, &storage, &manifest, &options).await.unwrap();
+        let plan = RestorePlan::new(BACKUP_FEATURES, &target, &storage, &manifest, &options).await.unwrap();
         restore(&target, &storage, &manifest, &plan, &options, &|_| {}).await
     };
     let error = attempt(false).await.unwrap_err().to_string();
@@ -389,7 +395,7 @@ async fn check_wait_for_leaders(
     let topics = vec!["orders".to_owned()];
     let new_name = Some("frozen".to_owned());
     let options = RestoreOptions { topics, new_name, read_only: true, ..RestoreOptions::default() };
-    let plan = RestorePlan::new(source, storage, manifest, &options).await.unwrap();
+    let plan = RestorePlan::new(BACKUP_FEATURES, source, storage, manifest, &options).await.unwrap();
     restore(source, storage, manifest, &plan, &options, &|_| {}).await.unwrap();
     let controllers = source.controllers.as_ref().unwrap();
     let mut waiting = Box::pin(wait_until_writable(controllers, "frozen", 2));
@@ -535,7 +541,8 @@ async fn a_backup_does_not_omit_a_topic_that_a_broker_does_not_know() {
     let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
     let source = Source { cluster: client(&outdated), controllers: Some(controllers) };
     let storage = ObjectStorage::from(testkit::simulated_storage());
-    let error = create(&source, &storage, &CreateOptions::default()).await.unwrap_err().to_string();
+    let error =
+        create(BACKUP_FEATURES, &source, &storage, &CreateOptions::default()).await.unwrap_err().to_string();
     assert!(error.contains("outdated metadata for topic `orders`"), "{error}");
 }
 
@@ -576,7 +583,9 @@ async fn a_partial_restore_keeps_the_deny_acls_of_its_topics() {
     run(&shell, &[&command[..], &["open", "--no-acls"]].concat()).await;
     run(&shell, &[&command[..], &["copy", "--key-file", key_file]].concat()).await;
     let acls = cluster.client().call(&api::acls(&AclFilter::default())).await.unwrap().acls;
-    assert_eq!(acls, [deny(PatternType::Literal, "copy")]);
+    let inherited =
+        AclBinding::inherited_denial(&common::TopicName::new("orders").unwrap(), "copy", Operation::All);
+    assert_eq!(acls, [deny(PatternType::Literal, "copy"), inherited]);
 
     // In the original cluster, `--resume` skips the ACLs of the backup.
     cluster.client().call(&api::alter_acls(&remove)).await.unwrap();

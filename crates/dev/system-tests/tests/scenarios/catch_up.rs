@@ -6,7 +6,7 @@ use common::{
     limits::{CHANGE_LOG_BYTES_MAX, TOPIC_CONFIG_VALUE_BYTES_MAX},
 };
 use futures_util::future::join_all;
-use http_api::{AlterTopicRequest, StorageStatus, paths};
+use http_api::{AlterTopicRequest, StorageStatus, routes};
 use metadata_client::{HttpRequest, api};
 use testkit::{BrokerTimings, Cluster, Storage, cluster, eventually};
 
@@ -85,7 +85,7 @@ async fn wait_until_current(cluster: &Cluster) {
     eventually("the broker has the newest metadata", cluster::DEADLINE, async || {
         let newest =
             cluster.client().call(&api::latest_cluster()).await.map_err(|error| error.to_string())?.version;
-        let request = HttpRequest::get(format!("{url}{}", paths::STORAGE_STATUS));
+        let request = HttpRequest::get(format!("{url}{}", routes::STORAGE_STATUS.path));
         let reply = cluster.observer().http().send(request).await.map_err(|error| error.to_string())?;
         let status: StorageStatus = reply.json().map_err(|error| error.to_string())?;
         match status.metadata_version == newest {
@@ -110,7 +110,7 @@ struct Pulls {
 impl Pulls {
     async fn of(cluster: &Cluster) -> Self {
         let url = broker_url(cluster);
-        let request = HttpRequest::get(format!("{url}{}", paths::METRICS));
+        let request = HttpRequest::get(format!("{url}{}", routes::METRICS.path));
         let text = cluster.observer().http().send(request).await.unwrap().body;
         let text = String::from_utf8(text.to_vec()).unwrap();
         let count = |kind: &str| {

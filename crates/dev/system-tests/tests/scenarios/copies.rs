@@ -91,6 +91,18 @@ fn command_for_the_rest(error: &str) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_inherits_the_deny_acls_of_all_its_sources() {
+    let (cluster, shell) = start().await;
+    run(&shell, &words("topic copy orders first")).await;
+    run(&shell, &words("topic copy first second")).await;
+    let acls = cluster.client().call(&api::acls(&access::AclFilter::default())).await.unwrap().acls;
+    let mut sources: Vec<_> =
+        acls.iter().map(|acl| (&*acl.resource_name, acl.source_topic().unwrap())).collect();
+    sources.sort_unstable();
+    assert_eq!(sources, [("first", "orders"), ("second", "first"), ("second", "orders")]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_keeps_the_records_and_the_order_of_each_key() {
     let (cluster, shell) = start().await;
     let original = by_key(&shell, "orders").await;

@@ -2,7 +2,7 @@
 //! tests of `metadata-client` show that such nodes delay it by at most 50 ms.
 
 use common::{BrokerId, BrokerStatus, MetadataVersion, NodeId, Term};
-use http_api::{MetadataPush, UpdateType, paths};
+use http_api::{MetadataPush, UpdateType, routes};
 use metadata_client::{ControllerDiscovery, HttpClient, HttpRequest, api};
 use testkit::{Cluster, Leadership, Observer, Storage, cluster, eventually, within_one_term};
 
@@ -51,10 +51,10 @@ async fn a_broker_logs_controller_changed_but_not_a_flood() {
         timestamp: 0,
     };
     for _ in 0..PUSHES {
-        let request = HttpRequest::post_json(format!("{url}{}", paths::STORAGE_METADATA), &push);
+        let request = HttpRequest::post_json(format!("{url}{}", routes::PUSH_METADATA.path), &push);
         assert!(http.send(request).await.unwrap().status.is_success());
     }
-    let request = HttpRequest::get(format!("{url}{}?event=link.controller_changed", paths::LOGS));
+    let request = HttpRequest::get(format!("{url}{}?event=link.controller_changed", routes::GET_LOGS.path));
     let lines: Vec<serde_json::Value> = http.send(request).await.unwrap().json().unwrap();
     let logged = lines.iter().filter(|line| line["fields"]["controller_id"] == "66").count();
     assert!((1..PUSHES / 2).contains(&logged), "{lines:?}");

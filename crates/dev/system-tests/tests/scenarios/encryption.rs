@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use http_api::paths;
+use http_api::routes;
 use local_cluster::create_certificates;
 use metadata_client::api;
 use settings::services_json::{ClusterConfig, SecurityMode};
@@ -180,7 +180,8 @@ async fn check_identities(config: &ClusterConfig, ca: &Path) {
         eventually("the controller refuses the request", DEADLINE, async || {
             let mut bodies = Vec::new();
             for node in &config.metadata_nodes {
-                let url = format!("{}{}", node.url.replace("http:", "https:"), paths::PRODUCER_IDS);
+                let url =
+                    format!("{}{}", node.url.replace("http:", "https:"), routes::ALLOCATE_PRODUCER_IDS.path);
                 let mut args = vec!["--cacert", ca.to_str().unwrap(), "-H", "content-type: application/json"];
                 args.extend(["-d", r#"{"brokerId": 101, "brokerEpoch": 1}"#]);
                 args.extend(identity);

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, os::unix::fs::FileExt as _, time::Duration};
 
 use common::{BrokerId, Offset, PartitionId};
-use http_api::{StorageStatus, paths};
+use http_api::{StorageStatus, routes};
 use kafka_client::{GroupView, TopicPartition};
 use metadata_client::api;
 use testkit::{Cluster, Storage, eventually};
@@ -74,7 +74,7 @@ async fn committed(group: &GroupView) -> Option<i64> {
 
 /// The storage error of any replica on a broker.
 async fn storage_error(url: &str) -> Option<String> {
-    let request = metadata_client::HttpRequest::get(format!("{url}{}", paths::STORAGE_STATUS));
+    let request = metadata_client::HttpRequest::get(format!("{url}{}", routes::STORAGE_STATUS.path));
     let status: StorageStatus =
         metadata_client::HttpClient::default().send(request).await.ok()?.json().ok()?;
     status.partitions.into_iter().find_map(|replica| replica.storage_error)

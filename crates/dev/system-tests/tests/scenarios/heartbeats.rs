@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use common::{BrokerId, BrokerStatus};
 use http::Method;
-use http_api::{HeartbeatResponse, paths};
+use http_api::{HeartbeatResponse, routes};
 use kafka_client::{Address, Connection, ConnectionOptions};
 use kafka_wire::messages::{
     DescribeQuorumRequest,
@@ -56,7 +56,7 @@ async fn responses_contain_the_version(cluster: &Cluster) {
             };
             let before = version().await?;
             // An empty body is a heartbeat of the current epoch.
-            let url = format!("{}{}", leader.url, paths::heartbeat(BROKER));
+            let url = format!("{}{}", leader.url, routes::HEARTBEAT.path_with(&[&BROKER]));
             let reply = observer.http().send(HttpRequest::new(Method::POST, url)).await;
             let reply = reply.map_err(|error| error.to_string())?;
             if reply.status != 200 || version().await? != before {

@@ -3,6 +3,7 @@
 use std::{future::poll_fn, pin::Pin, task::Poll, time::Duration};
 
 use common::{Offset, PartitionId};
+use feature_state::MIRROR_FEATURES;
 use kafka_client::{CommittedOffset, CommittedOffsets, OffsetSpec, TopicPartition};
 use kafka_wire::messages::InitProducerIdRequest;
 use metadata_client::{HttpClient, api};
@@ -105,7 +106,8 @@ async fn interrupt(new: &Cluster, name: &str, step: Step) {
     let mirror = open(new).await;
     let observer = open(new).await;
     let patterns = [name.to_owned()];
-    let mut promotion = Box::pin(Promotion::new(&mirror, &patterns).await.unwrap().run(false));
+    let mut promotion =
+        Box::pin(Promotion::new(MIRROR_FEATURES, &mirror, &patterns).await.unwrap().run(false));
     while !is_done(&observer, name, step).await {
         let result = advance(promotion.as_mut()).await;
         assert!(result.is_none(), "the promotion has ended before {step:?}: {result:?}");
@@ -119,8 +121,8 @@ async fn interrupt(new: &Cluster, name: &str, step: Step) {
 async fn promote(new: &Cluster, name: &str) {
     let mirror = open(new).await;
     let patterns = [name.to_owned()];
-    let promotion = Promotion::new(&mirror, &patterns).await.unwrap();
-    let checks = Box::pin(promotion.check(Duration::ZERO)).await;
+    let promotion = Promotion::new(MIRROR_FEATURES, &mirror, &patterns).await.unwrap();
+    let checks = Box::pin(promotion.check(Duration::ZERO, false)).await;
     assert!(checks.iter().all(|check| check.is_met), "{name}: {checks:?}");
     let promoted = Box::pin(promotion.run(false)).await.unwrap();
     assert_eq!(promoted.topics, [name]);
@@ -187,11 +189,11 @@ async fn promote_replaced_topic(old_shell: &Shell, new_shell: &Shell, mirror: &M
     assert_eq!(topics.iter().find(|topic| topic.name == name).unwrap().lag, None);
 
     let patterns = [name.to_owned()];
-    let promotion = Promotion::new(mirror, &patterns).await.unwrap();
-    let checks = Box::pin(promotion.check(Duration::ZERO)).await;
+    let promotion = Promotion::new(MIRROR_FEATURES, mirror, &patterns).await.unwrap();
+    let checks = Box::pin(promotion.check(Duration::ZERO, false)).await;
     assert!(checks.iter().any(|it| !it.is_met && it.detail.contains("created again")), "{checks:?}");
     assert!(Box::pin(promotion.run(false)).await.is_err());
-    Box::pin(Promotion::new(mirror, &patterns).await.unwrap().run(true)).await.unwrap();
+    Box::pin(Promotion::new(MIRROR_FEATURES, mirror, &patterns).await.unwrap().run(true)).await.unwrap();
     assert_eq!(records(new_shell, name).await, copied, "the start of the new topic deletes no records");
     let back = new_shell.run(&["mirror", "back", MIRROR, "--topic", name]).await;
     assert!(back.exit == 1 && back.stderr.contains("created again"), "{}", back.stderr);

@@ -235,7 +235,8 @@ async fn epoch_of_partition_0(cluster: &Cluster) -> PartitionEpoch {
 /// The storage error of partition 0 on a broker.
 async fn storage_error(cluster: &Cluster, broker: BrokerId) -> Option<String> {
     let url = cluster.config().brokers.iter().find(|config| config.id == broker).unwrap().url.clone();
-    let request = metadata_client::HttpRequest::get(format!("{url}{}", http_api::paths::STORAGE_STATUS));
+    let request =
+        metadata_client::HttpRequest::get(format!("{url}{}", http_api::routes::STORAGE_STATUS.path));
     let reply = metadata_client::HttpClient::default().send(request).await.unwrap();
     let status: http_api::StorageStatus = reply.json().unwrap();
     let replica = status

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
 use common::{BrokerId, Offset, PartitionId};
-use http_api::{CreateTopicRequest, paths};
+use http_api::{CreateTopicRequest, routes};
 use kafka_client::{Consumer, ConsumerOptions, OffsetSpec, StartAt, TopicPartition};
 use metadata_client::{HttpRequest, api};
 use object_storage::ObjectStorage;
@@ -145,7 +145,7 @@ pub(crate) async fn check(url: &str, server: Option<&UploadTrap>) {
     })
     .await;
     let leader = cluster.client().call(&api::partition_leader(TOPIC, PartitionId(0))).await.unwrap();
-    let request = HttpRequest::get(format!("{}{}", leader.url, paths::METRICS));
+    let request = HttpRequest::get(format!("{}{}", leader.url, routes::METRICS.path));
     let metrics = cluster.client().http().send(request).await.unwrap().body;
     let metrics = String::from_utf8_lossy(&metrics);
     let size = format!("kafka_server_brokertopicmetrics_remotelogsizebytes{{topic=\"{TOPIC}\"}}");

@@ -13,8 +13,8 @@ pub(super) struct Api {
     pub(super) key: i16,
     pub(super) name: String,
     pub(super) module: String,
-    request: Schema,
-    response: Schema,
+    pub(super) request: Schema,
+    pub(super) response: Schema,
 }
 
 impl Api {

@@ -3,79 +3,16 @@
 /// The Kafka release whose schemas are used.
 pub(super) const KAFKA_VERSION: &str = "4.4.0";
 
-/// The APIs that the broker supports.
-pub(super) const APIS: &[&str] = &[
-    "Produce",
-    "Fetch",
-    "ListOffsets",
-    "Metadata",
-    "OffsetCommit",
-    "OffsetFetch",
-    "FindCoordinator",
-    "JoinGroup",
-    "Heartbeat",
-    "LeaveGroup",
-    "SyncGroup",
-    "DescribeGroups",
-    "ListGroups",
-    "SaslHandshake",
-    "ApiVersions",
-    "CreateTopics",
-    "DeleteTopics",
-    "DeleteRecords",
-    "InitProducerId",
-    "OffsetForLeaderEpoch",
-    "AddPartitionsToTxn",
-    "AddOffsetsToTxn",
-    "EndTxn",
-    "WriteTxnMarkers",
-    "TxnOffsetCommit",
-    "DescribeAcls",
-    "CreateAcls",
-    "DeleteAcls",
-    "DescribeConfigs",
-    "AlterConfigs",
-    "AlterReplicaLogDirs",
-    "DescribeLogDirs",
-    "SaslAuthenticate",
-    "CreatePartitions",
-    "DeleteGroups",
-    "ElectLeaders",
-    "IncrementalAlterConfigs",
-    "AlterPartitionReassignments",
-    "ListPartitionReassignments",
-    "OffsetDelete",
-    "DescribeClientQuotas",
-    "AlterClientQuotas",
-    "DescribeUserScramCredentials",
-    "AlterUserScramCredentials",
-    "DescribeQuorum",
-    "UpdateFeatures",
-    "DescribeCluster",
-    "DescribeProducers",
-    "DescribeTransactions",
-    "ListTransactions",
-    "UnregisterBroker",
-    "ConsumerGroupHeartbeat",
-    "ConsumerGroupDescribe",
-    "ListConfigResources",
-    "DescribeTopicPartitions",
-    "ShareGroupHeartbeat",
-    "ShareGroupDescribe",
-    "ShareFetch",
-    "ShareAcknowledge",
-    "InitializeShareGroupState",
-    "ReadShareGroupState",
-    "WriteShareGroupState",
-    "DeleteShareGroupState",
-    "ReadShareGroupStateSummary",
-    "DescribeShareGroupOffsets",
-    "AlterShareGroupOffsets",
-    "DeleteShareGroupOffsets",
-    "StreamsGroupHeartbeat",
-    "StreamsGroupDescribe",
-    "StreamsGroupTopologyDescriptionUpdate",
-];
+/// The file that lists the APIs. It is read as text, because it does not compile until the
+/// messages of a new API exist.
+pub(super) const REGISTRY: &str = "crates/protocol/kafka-wire/src/registry.rs";
+
+/// Returns the names of the APIs in the text of [`REGISTRY`].
+pub(super) fn api_names(registry: &str) -> impl Iterator<Item = &str> {
+    let rows = registry.lines().skip_while(|line| !line.starts_with("static SUPPORTED_APIS"));
+    let rows = rows.take_while(|line| *line != "];");
+    rows.filter_map(|row| Some(row.split_once("ApiKey::")?.1.split_once(',')?.0))
+}
 
 /// The internal topics whose records the broker reads or writes.
 pub(super) const INTERNAL_TOPICS: &[InternalTopic] = &[
@@ -134,3 +71,18 @@ const GROUP_RECORDS: &[&str] = &[
     "StreamsGroupCurrentMemberAssignment",
     "StreamsGroupTopology",
 ];
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path};
+
+    use super::*;
+
+    #[test]
+    fn the_registry_names_the_apis_that_have_messages() {
+        let registry = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(REGISTRY);
+        let table = fs::read_to_string(registry.with_file_name("messages/table.rs")).unwrap();
+        let generated: Vec<&str> = table.split('"').skip(1).step_by(2).collect();
+        assert_eq!(api_names(&fs::read_to_string(registry).unwrap()).collect::<Vec<_>>(), generated);
+    }
+}

@@ -6,10 +6,11 @@
 //! format. Only the generated code is in the source tree, so that a build needs neither the
 //! jars nor this command. `own_fields.rs` adds fields that only DistributedMQ uses.
 //!
-//! To use another Kafka version, API or record, change a constant in `lists.rs`, run the command,
-//! and review the diff.
+//! The APIs are those in the registry of `kafka-wire`. To use another Kafka version or record,
+//! change a constant in `lists.rs`, run the command, and review the diff.
 
 mod api;
+mod fields;
 mod jar;
 mod lists;
 mod own_fields;
@@ -27,7 +28,7 @@ use std::{
 };
 
 use api::Api;
-use lists::{APIS, INTERNAL_TOPICS, InternalTopic, KAFKA_VERSION};
+use lists::{INTERNAL_TOPICS, InternalTopic, KAFKA_VERSION, REGISTRY};
 use record::CoordinatorRecord;
 use schema::Schema;
 
@@ -43,10 +44,14 @@ pub fn run(root: &Path, check: bool) -> Result<(), String> {
         .iter()
         .map(|topic| Ok((topic, read_records(root, topic)?)))
         .collect::<Result<_, String>>()?;
-    let mut changed = Vec::new();
+    let messages = apis.iter().flat_map(|api| [&api.request, &api.response]);
+    let mut generated = vec![(fields::FILE.to_owned(), fields::file(messages)?)];
     for (name, text) in files(&apis, &topics)? {
-        let path = root.join("crates/protocol/kafka-wire/src").join(&name);
-        let text = format_rust(root, &text)?;
+        generated.push((format!("crates/protocol/kafka-wire/src/{name}"), format_rust(root, &text)?));
+    }
+    let mut changed = Vec::new();
+    for (name, text) in generated {
+        let path = root.join(&name);
         if fs::read_to_string(&path).is_ok_and(|current| current == text) {
             continue;
         }
@@ -70,7 +75,8 @@ pub fn run(root: &Path, check: bool) -> Result<(), String> {
 /// Reads the schemas of all listed APIs, sorted by their numbers.
 fn read_apis(root: &Path) -> Result<Vec<Api>, String> {
     let jar = jar::fetch(root, "kafka-clients", KAFKA_VERSION)?;
-    let apis = APIS.iter().map(|name| {
+    let registry = fs::read_to_string(root.join(REGISTRY)).map_err(|error| format!("{REGISTRY}: {error}"))?;
+    let apis = lists::api_names(&registry).map(|name| {
         let mut request = read_schema(&jar, &format!("{name}Request"))?;
         let mut response = read_schema(&jar, &format!("{name}Response"))?;
         own_fields::add(&mut request)?;

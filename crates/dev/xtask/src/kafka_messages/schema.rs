@@ -63,8 +63,8 @@ pub(super) struct Field {
     pub(super) fields: Option<Vec<Field>>,
     #[serde(rename = "mapKey", default)]
     _map_key: bool,
-    #[serde(rename = "entityType", default)]
-    _entity_type: String,
+    /// The kind of resource that the field names, such as `topicName`.
+    pub(super) entity_type: Option<String>,
     #[serde(rename = "zeroCopy", default)]
     _zero_copy: bool,
 }

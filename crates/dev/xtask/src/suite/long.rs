@@ -103,9 +103,11 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
     };
     match part {
         // Each of these tests loads the whole machine.
-        Part::Hostile => nextest.run(summary, "attacks", "binary(=hostile)", unmet, |command| {
-            command.arg("--no-capture").env("DMQ_HOSTILE_LONG", "1")
-        }),
+        Part::Hostile => {
+            nextest.run(summary, "attacks", "binary(=hostile) | test(/_in_a_cgroup$/)", unmet, |command| {
+                command.arg("--no-capture").env("DMQ_HOSTILE_LONG", "1")
+            })
+        }
         Part::S3 => test_on_s3(summary, nextest, S3_LONG, unmet),
         Part::PowerCut => nextest.run(summary, "power cuts", "binary(=power_cut)", unmet, |command| {
             let cuts = std::env::var_os("DMQ_POWER_CUTS").unwrap_or_else(|| "500".into());

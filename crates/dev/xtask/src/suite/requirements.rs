@@ -70,7 +70,7 @@ pub(super) const LONG_GUIDES: &str = "test(/^pages::programs::.*_with_java$/)";
 /// standard tier has their short forms: the drill `noisy-neighbor`, the unit tests of the
 /// suggestions, and the same tests of the store on SQLite.
 const EXHAUSTIVE: &str = "test(/^(permissions::worst_requests|first_guesses::first|store::tests::crash::postgres)/) | \
-     test(=store::tests::conformance::postgres_passes_openrafts_storage_tests)";
+     test(/_in_a_cgroup$/) | test(=store::tests::conformance::postgres_passes_openrafts_storage_tests)";
 
 pub(super) const S3_TESTS: &str = "test(/_on_s3$/)";
 
@@ -131,6 +131,13 @@ const REQUIREMENTS: &[Requirement] = &[
         prepare: || {
             TcpListener::bind("[::1]:0").map(drop).map_err(|error| format!("cannot listen on ::1: {error}"))
         },
+    },
+    Requirement {
+        name: "a cgroup with a memory limit",
+        tier: Tier::Standard,
+        tests: "test(/_in_a_cgroup$/)",
+        packages: &[],
+        prepare: check_memory_cgroups,
     },
     Requirement {
         name: "an S3 server",
@@ -314,6 +321,16 @@ fn check_loop_devices() -> Result<(), String> {
         return Err("only root can mount one".to_owned());
     }
     process::run_quietly(process::command("losetup").arg("--find")).map(drop)
+}
+
+/// Looks for both versions of cgroups, like `testkit::MemoryLimit`.
+fn check_memory_cgroups() -> Result<(), String> {
+    if !debian::is_root() {
+        return Err("only root can create one".to_owned());
+    }
+    let check = "cd /sys/fs/cgroup && \
+                 { test -w memory || { test -w . && grep -qw memory cgroup.subtree_control; }; }";
+    run_script(check).map_err(|_| "/sys/fs/cgroup is read-only, or has no memory controller".to_owned())
 }
 
 /// Looks in the same places as `testkit::postgres`.

@@ -13,6 +13,7 @@ mod language;
 mod layers;
 mod levels;
 pub(crate) mod links;
+mod operations;
 mod principals;
 mod purity;
 mod tasks;
@@ -63,6 +64,7 @@ pub fn check(workspace: &Workspace) -> Vec<Finding> {
             findings.extend(purity::check(file));
         }
         findings.extend(environment::check(crate_name, file));
+        findings.extend(operations::check(crate_name, file));
         findings.extend(comments::check(crate_name, file));
         findings.extend(budgets::check(file));
         findings.extend(durations::check(file));

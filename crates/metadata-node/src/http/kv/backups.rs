@@ -11,7 +11,6 @@ use axum::{
 use http_api::{
     backups::KeyRevision,
     kv::{KeyInfo, KeyList},
-    paths,
     query::Consistency,
 };
 use http_server::JsonBody;
@@ -19,21 +18,9 @@ use metadata_core::kv::KvCommand;
 use runtime::blocking;
 
 use super::client::KvClient;
-use crate::http::{
-    api::Api,
-    params::NoQueryParams,
-    problem_response::ApiResult,
-    responses::{KvWriteProblems, ReadProblems},
-};
+use crate::http::{api::Api, params::NoQueryParams, problem_response::ApiResult};
 
-/// Get a snapshot of the key-value store
-///
-/// Returns all keys with their owners at one revision, with every change that was acknowledged
-/// before the request.
-#[utoipa::path(
-    get, operation_id = "getKeySnapshot", path = paths::KEY_SNAPSHOT, tag = "key-value store",
-    responses((status = 200, body = KeyList), ReadProblems)
-)]
+/// Handles `GET_KEY_SNAPSHOT`.
 pub(crate) async fn key_snapshot(State(api): State<Arc<Api>>) -> ApiResult<Response> {
     api.wait_for_consistency(Consistency::Linearizable).await?;
     let store = api.consensus.read_keys(|store, _| store.clone());
@@ -49,15 +36,7 @@ pub(crate) async fn key_snapshot(State(api): State<Arc<Api>>) -> ApiResult<Respo
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
-/// Raise the revision of the key-value store
-///
-/// Subsequent changes get revisions above the given one, and clients that follow changes must read
-/// all keys again. A revision below the current one has no effect.
-#[utoipa::path(
-    post, operation_id = "raiseKeyRevision", path = paths::KEY_REVISION, tag = "key-value store",
-    request_body = KeyRevision,
-    responses((status = 200, body = KeyRevision), ReadProblems, KvWriteProblems)
-)]
+/// Handles `RAISE_KEY_REVISION`.
 pub(crate) async fn raise_revision(
     client: KvClient,
     _: NoQueryParams,

@@ -6,7 +6,6 @@ use common::Revision;
 use http_api::{
     ErrorCode,
     kv::{BatchQuery, BatchRequest, BatchResult, WriteResult, result_gone, revision_mismatch},
-    paths,
 };
 use http_server::JsonBody;
 use metadata_core::{
@@ -24,18 +23,9 @@ use super::{
 use crate::http::{
     params::QueryParams,
     problem_response::{ApiResult, ProblemResponse},
-    responses::{KvWriteProblems, ReadProblems},
 };
 
-/// Perform several operations
-///
-/// The operations take effect atomically, at a single revision. If a condition does not hold, the
-/// `else` operations run instead; if there are none, the response is 409.
-#[utoipa::path(
-    post, operation_id = "changeKeys", path = paths::KV_BATCH, tag = "key-value store",
-    params(BatchQuery), request_body = BatchRequest,
-    responses((status = 200, body = BatchResult), ReadProblems, KvWriteProblems)
-)]
+/// Handles `CHANGE_KEYS`.
 pub(crate) async fn batch(
     client: KvClient,
     QueryParams(BatchQuery { owner }): QueryParams<BatchQuery>,
@@ -62,6 +52,7 @@ pub(crate) async fn batch(
         };
         client.require(needed, operation.key().as_str())?;
     }
+    let sees_sums = client.sees_sums(&batch);
     let has_else = !batch.otherwise.is_empty();
     // The response cannot be refused after the batch has taken effect.
     let reads =
@@ -82,15 +73,17 @@ pub(crate) async fn batch(
         KvOutcome::Forgotten { succeeded } => return Err(result_gone(succeeded, revision).into()),
         KvOutcome::SessionStarted { .. } | KvOutcome::Ended => return Err(unexpected_outcome()),
     };
-    let results = results.iter().map(|result| write_result(result, revision)).collect();
+    let results = results.iter().map(|result| write_result(result, revision, sees_sums)).collect();
     Ok(memory.respond(&BatchResult { succeeded, results, revision }))
 }
 
 /// Describes the result of an operation. `revision` is the revision of the batch.
-fn write_result(result: &OperationResult, revision: Revision) -> WriteResult {
+fn write_result(result: &OperationResult, revision: Revision, sees_sums: bool) -> WriteResult {
     match result {
         OperationResult::Put => WriteResult { value: None, revision },
-        OperationResult::Number(number) => WriteResult { value: Some(JsonText::integer(*number)), revision },
+        OperationResult::Number(number) => {
+            WriteResult { value: sees_sums.then(|| JsonText::integer(*number)), revision }
+        }
         OperationResult::Entry(Some(entry)) => {
             WriteResult { value: Some(entry.value.clone()), revision: entry.revision }
         }

@@ -9,7 +9,6 @@ use axum::{
 use common::Revision;
 use http_api::{
     kv::{ChangeList, ChangesQuery, KeyChangeInfo, PAGE_MAX, WAIT_MS_MAX},
-    paths,
     query::Consistency,
 };
 use metadata_core::kv::{KeyChange, RecentChanges};
@@ -20,7 +19,7 @@ use super::{
     response_memory::{ITEM_BYTES, ResponseMemory},
 };
 use crate::{
-    http::{params::QueryParams, problem_response::ApiResult, responses::ReadProblems},
+    http::{params::QueryParams, problem_response::ApiResult},
     kv::{ReadRequirements, StateError},
 };
 
@@ -33,14 +32,7 @@ pub(super) const QUIET_PAUSE: Duration = Duration::from_millis(10);
 pub(super) const RECENT_STATE: ReadRequirements =
     ReadRequirements { consistency: Consistency::Local, max_staleness_ms: Some(5_000), min_revision: None };
 
-/// Get recent changes
-///
-/// Returns the changes after `since`, waiting for one if there are none yet. If `reset` is true,
-/// some changes have been discarded.
-#[utoipa::path(
-    get, operation_id = "listKeyChanges", path = paths::KV_CHANGES, tag = "key-value store",
-    params(ChangesQuery), responses((status = 200, body = ChangeList), ReadProblems)
-)]
+/// Handles `LIST_KEY_CHANGES`.
 pub(crate) async fn changes(
     client: KvClient,
     QueryParams(query): QueryParams<ChangesQuery>,

@@ -16,7 +16,10 @@ use http_api::{
 };
 use metadata_core::{
     Allowance, RequestId, Sender,
-    kv::{KvBatch, KvCommand, KvCondition, KvOperation, KvOutcome, KvProposal, KvResult, OperationResult},
+    kv::{
+        KvBatch, KvCommand, KvCondition, KvOperation, KvOutcome, KvProposal, KvRejection, KvResult,
+        OperationResult, limits::COUNTER_MAX,
+    },
 };
 use runtime::budget::Account;
 
@@ -90,6 +93,13 @@ impl KvClient {
         self.permissions.require_key(operation, key)
     }
 
+    /// Whether the client may read each key to which a batch adds. A sum shows the earlier value.
+    pub(super) fn sees_sums(&self, batch: &KvBatch) -> bool {
+        let operations = batch.operations.iter().chain(&batch.otherwise);
+        let mut additions = operations.filter(|it| matches!(it, KvOperation::Add { .. }));
+        additions.all(|it| self.permissions.sees_key(it.key().as_str()))
+    }
+
     fn class(&self) -> Class {
         self.author.class(&self.permissions)
     }
@@ -145,6 +155,7 @@ impl KvClient {
             Author::User(session) => AuditedChanges::begin(&self.api.authorizer, session, &command, &read),
             Author::Broker(_) => None,
         };
+        let hides_sums = matches!(&command, KvCommand::Batch(batch) if !self.sees_sums(batch));
         let pool = Pools::kv_pool(&command);
         let proposal = KvProposal {
             // The controller fills in the time.
@@ -162,6 +173,10 @@ impl KvClient {
             audited.confirm(result.as_ref().ok());
         }
         let result = result.inspect_err(|rejection| self.api.pools.count_kv_rejection(pool, rejection));
+        if hides_sums && matches!(result, Err(KvRejection::LimitExceeded { bound: COUNTER_MAX, .. })) {
+            let detail = format!("a counter must be between -{COUNTER_MAX} and {COUNTER_MAX}");
+            return Err(ProblemResponse::from_code(ErrorCode::LimitExceeded, detail));
+        }
         Ok((result.map_err(Problem::from)?, revision))
     }
 

@@ -15,7 +15,6 @@ use http_api::{
         AddRequest, DeleteKeyQuery, DeleteResult, KeyInfo, KeyList, KeyQuery, KeysQuery, KvStatus, PAGE_MAX,
         PutKeyRequest, WAIT_MS_MAX, WriteResult, parse_key, parse_value, revision_mismatch,
     },
-    paths,
 };
 use http_server::JsonBody;
 use metadata_core::kv::{
@@ -33,7 +32,6 @@ use crate::{
     http::{
         params::{NoQueryParams, PathParams, QueryParams},
         problem_response::{ApiResult, ProblemResponse},
-        responses::{KvWriteProblems, ReadProblems},
     },
     kv::{ReadRequirements, Turn},
 };
@@ -42,20 +40,7 @@ use crate::{
 /// earlier attempt's write can reach this node later than the retry.
 const REPETITION_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Get a key
-///
-/// `staleMs` is an upper bound on the age of the response. With `afterRevision` and `maxWaitMs`,
-/// the request waits for a change.
-#[utoipa::path(
-    get, operation_id = "getKey", path = paths::KV_KEY, tag = "key-value store",
-    params(KeyQuery, ("key" = String, Path, description = "The key. It can contain slashes")),
-    responses(
-        (status = 200, body = KeyInfo),
-        (status = 404, description = "The key does not exist",
-         body = Problem, content_type = "application/problem+json"),
-        ReadProblems,
-    )
-)]
+/// Handles `GET_KEY`.
 pub(crate) async fn get(
     client: KvClient,
     PathParams(key): PathParams<String>,
@@ -120,16 +105,7 @@ fn unknown_key(key: &Key, revision: Revision, stale_ms: Option<u64>) -> ProblemR
         .into()
 }
 
-/// Set the value of a key
-///
-/// With `ifRevision`, the write is a compare-and-set. With `ifRevision: 0`, a `session` and
-/// `maxWaitMs`, the key is a lock, and its revision is the fencing token.
-#[utoipa::path(
-    put, operation_id = "putKey", path = paths::KV_KEY, tag = "key-value store",
-    params(("key" = String, Path, description = "The key. It can contain slashes")),
-    request_body = PutKeyRequest,
-    responses((status = 200, body = WriteResult), ReadProblems, KvWriteProblems)
-)]
+/// Handles `PUT_KEY`.
 pub(crate) async fn put(
     client: KvClient,
     PathParams(key): PathParams<String>,
@@ -211,16 +187,7 @@ fn mismatch(client: &KvClient, key: &Key) -> ProblemResponse {
     revision_mismatch(key, entry.map_or_else(Revision::default, |entry| entry.revision)).into()
 }
 
-/// Add to a number
-///
-/// The addition is atomic. With an `Idempotency-Key`, it takes effect once, even if the request is
-/// retried on another node.
-#[utoipa::path(
-    post, operation_id = "addToKey", path = paths::KV_KEY, tag = "key-value store",
-    params(("key" = String, Path, description = "The key. It can contain slashes")),
-    request_body = AddRequest,
-    responses((status = 200, body = WriteResult), ReadProblems, KvWriteProblems)
-)]
+/// Handles `ADD_TO_KEY`.
 pub(crate) async fn add(
     client: KvClient,
     PathParams(key): PathParams<String>,
@@ -231,18 +198,14 @@ pub(crate) async fn add(
     let add = KvOperation::Add { key: parse_key(&key)?, by: request.add };
     match client.change_key(add, None).await? {
         (OperationResult::Number(number), revision) => {
-            Ok(Json(WriteResult { value: Some(JsonText::integer(number)), revision }))
+            let value = client.permissions().sees_key(&key).then(|| JsonText::integer(number));
+            Ok(Json(WriteResult { value, revision }))
         }
         _ => Err(unexpected_outcome()),
     }
 }
 
-/// Delete a key
-#[utoipa::path(
-    delete, operation_id = "deleteKey", path = paths::KV_KEY, tag = "key-value store",
-    params(DeleteKeyQuery, ("key" = String, Path, description = "The key. It can contain slashes")),
-    responses((status = 200, body = DeleteResult), ReadProblems, KvWriteProblems)
-)]
+/// Handles `DELETE_KEY`.
 pub(crate) async fn delete(
     client: KvClient,
     PathParams(key): PathParams<String>,
@@ -263,14 +226,7 @@ pub(crate) async fn delete(
     }
 }
 
-/// List keys
-///
-/// Returns the keys with a prefix and their values at one revision, sorted by key. Keys that the
-/// user may not read are omitted.
-#[utoipa::path(
-    get, operation_id = "listKeys", path = paths::KV_KEYS, tag = "key-value store", params(KeysQuery),
-    responses((status = 200, body = KeyList), ReadProblems)
-)]
+/// Handles `LIST_KEYS`.
 pub(crate) async fn list(
     client: KvClient,
     QueryParams(query): QueryParams<KeysQuery>,
@@ -329,11 +285,7 @@ async fn visible_keys(
     }
 }
 
-/// Get the size and the revision of the store
-#[utoipa::path(
-    get, operation_id = "getKvStatus", path = paths::KV_STATUS, tag = "key-value store",
-    responses((status = 200, body = KvStatus), ReadProblems)
-)]
+/// Handles `GET_KV_STATUS`.
 pub(crate) async fn status(client: KvClient) -> ApiResult<Json<KvStatus>> {
     client.wait_for_state(ReadRequirements::default()).await?;
     // The sizes would reveal whether other users have keys.

@@ -23,16 +23,39 @@ mod response_memory;
 mod sessions;
 mod stream;
 
-pub(super) use backups::{__path_key_snapshot, __path_raise_revision, key_snapshot, raise_revision};
-pub(super) use batch::{__path_batch, batch};
-pub(super) use changes::{__path_changes, changes};
-pub(super) use keys::{
-    __path_add, __path_delete, __path_get, __path_list, __path_put, __path_status, add, delete, get, list,
-    put, status,
-};
+use std::sync::Arc;
+
+use http_api::routes;
+use http_server::{Endpoint, endpoint};
+
 pub(super) use quotas::{has_quotas, limit_to_quotas};
 pub(super) use response_memory::MEMORY_WAIT_MAX;
-pub(super) use sessions::{
-    __path_end_session, __path_renew_session, __path_start_session, end_session, renew_session, start_session,
-};
-pub(super) use stream::{__path_stream, stream};
+
+use super::api::Api;
+
+/// Returns the routes that carry a steady load.
+pub(super) fn hot_routes() -> Vec<Endpoint<Arc<Api>>> {
+    vec![
+        endpoint(&routes::GET_KEY, keys::get),
+        endpoint(&routes::PUT_KEY, keys::put),
+        endpoint(&routes::ADD_TO_KEY, keys::add),
+        endpoint(&routes::DELETE_KEY, keys::delete),
+        endpoint(&routes::LIST_KEYS, keys::list),
+        endpoint(&routes::CHANGE_KEYS, batch::batch),
+        endpoint(&routes::LIST_KEY_CHANGES, changes::changes),
+        endpoint(&routes::STREAM_KEYS, stream::stream),
+    ]
+}
+
+/// Returns the other routes. Inline, so that the cold crate that starts a node compiles them.
+#[inline]
+pub(super) fn cold_routes() -> Vec<Endpoint<Arc<Api>>> {
+    vec![
+        endpoint(&routes::START_SESSION, sessions::start_session),
+        endpoint(&routes::RENEW_SESSION, sessions::renew_session),
+        endpoint(&routes::END_SESSION, sessions::end_session),
+        endpoint(&routes::GET_KV_STATUS, keys::status),
+        endpoint(&routes::GET_KEY_SNAPSHOT, backups::key_snapshot),
+        endpoint(&routes::RAISE_KEY_REVISION, backups::raise_revision),
+    ]
+}

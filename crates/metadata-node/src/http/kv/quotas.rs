@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use auth::Permissions;
 use axum::{
-    extract::{FromRequestParts as _, MatchedPath, Request, State},
+    extract::{FromRequestParts as _, Request, State},
     http::request::Parts,
     middleware::Next,
     response::Response,
 };
 use common::pool::Class;
-use http_api::{kv::MIRROR_KEYS, paths};
-use http_server::{kv_quota_keys, run_within_quotas};
+use http_api::{kv::MIRROR_KEYS, routes};
+use http_server::{route_of, run_within_quotas};
 use metadata_core::kv::limits::RESTORE_KEYS;
 use serde::Deserialize;
 
@@ -20,9 +20,7 @@ use crate::http::{api::Api, author::Author, params::parse_query};
 
 /// A middleware that limits the requests to the key-value store to the quotas of their user.
 pub(crate) async fn limit_to_quotas(State(api): State<Arc<Api>>, request: Request, next: Next) -> Response {
-    let path = request.extensions().get::<MatchedPath>().cloned();
-    let path = path.as_ref().map_or("", MatchedPath::as_str);
-    let keys = kv_quota_keys(path, request.method());
+    let Some(route) = route_of(request.extensions()) else { return next.run(request).await };
     let (mut parts, body) = request.into_parts();
     // The handler reports an invalid author.
     let author = Author::from_request_parts(&mut parts, &api).await.ok();
@@ -30,13 +28,13 @@ pub(crate) async fn limit_to_quotas(State(api): State<Arc<Api>>, request: Reques
     let request = Request::from_parts(parts, body);
     let Some(Author::User(session)) = author else { return next.run(request).await };
     let charge = move |key, units| api.quotas().charge(key, &session, "", units);
-    run_within_quotas(path, keys, charge, request, next).await
+    run_within_quotas(route, charge, request, next).await
 }
 
 /// Whether a request needs [`limit_to_quotas`].
 pub(crate) fn has_quotas(api: &Api, request: &Request) -> bool {
-    let path = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    !kv_quota_keys(path, request.method()).is_empty() && !api.quotas().limited_keys().is_empty()
+    route_of(request.extensions()).is_some_and(|route| !route.cost.quotas.is_empty())
+        && !api.quotas().limited_keys().is_empty()
 }
 
 /// The parameters that show which keys a request is about.
@@ -51,7 +49,7 @@ struct KeyScope {
 /// as anonymous clients.
 fn is_mirror_or_restore(parts: &Parts) -> bool {
     let KeyScope { prefix, owner } = parse_query(parts).unwrap_or_default();
-    let key = parts.uri.path().strip_prefix(paths::KV_KEYS).and_then(|rest| rest.strip_prefix('/'));
+    let key = parts.uri.path().strip_prefix(routes::LIST_KEYS.path).and_then(|rest| rest.strip_prefix('/'));
     let is_internal = |key: &str| key.starts_with(MIRROR_KEYS) || key.starts_with(RESTORE_KEYS);
     let is_administrator = |it: &Permissions| it.is_unlimited() || it.budget_class() == Class::Administrator;
     (owner.is_some() || key.or(prefix.as_deref()).is_some_and(is_internal))

@@ -5,7 +5,6 @@ use common::SessionId;
 use http_api::{
     Problem,
     kv::{SessionInfo, StartSessionRequest},
-    paths,
 };
 use http_server::JsonBody;
 use metadata_core::kv::{KvCommand, KvOutcome, KvRejection};
@@ -15,18 +14,9 @@ use super::client::{KvClient, unexpected_outcome};
 use crate::http::{
     params::{NoQueryParams, PathParams},
     problem_response::{ApiResult, ProblemResponse},
-    responses::{KvWriteProblems, ReadProblems},
 };
 
-/// Start a session
-///
-/// Keys can be attached to the session and are deleted when it ends. The session ends if it is not
-/// renewed within `ttlMs`.
-#[utoipa::path(
-    post, operation_id = "startSession", path = paths::KV_SESSIONS, tag = "key-value store",
-    request_body = StartSessionRequest,
-    responses((status = 201, body = SessionInfo), ReadProblems, KvWriteProblems)
-)]
+/// Handles `START_SESSION`.
 pub(crate) async fn start_session(
     client: KvClient,
     _: NoQueryParams,
@@ -42,14 +32,7 @@ pub(crate) async fn start_session(
     }
 }
 
-/// Renew a session
-///
-/// Restarts the session's time to live. Renewals are not persisted, so they are cheap.
-#[utoipa::path(
-    post, operation_id = "renewSession", path = paths::KV_SESSION, tag = "key-value store",
-    params(("session" = SessionId, Path)),
-    responses((status = 200, body = SessionInfo), ReadProblems, KvWriteProblems)
-)]
+/// Handles `RENEW_SESSION`.
 pub(crate) async fn renew_session(
     client: KvClient,
     PathParams(session): PathParams<SessionId>,
@@ -62,14 +45,7 @@ pub(crate) async fn renew_session(
     Ok(Json(SessionInfo { session, ttl_ms }))
 }
 
-/// End a session
-///
-/// The session's keys are deleted atomically with it.
-#[utoipa::path(
-    delete, operation_id = "endSession", path = paths::KV_SESSION, tag = "key-value store",
-    params(("session" = SessionId, Path)),
-    responses((status = 204, description = "The session has ended"), ReadProblems, KvWriteProblems)
-)]
+/// Handles `END_SESSION`.
 pub(crate) async fn end_session(
     client: KvClient,
     PathParams(session): PathParams<SessionId>,

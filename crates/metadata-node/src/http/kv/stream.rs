@@ -24,7 +24,6 @@ use futures_util::stream;
 use http_api::{
     ErrorCode, Problem, headers,
     kv::{KeyChangeInfo, KvStreamQuery, PAGE_MAX},
-    paths,
     query::Consistency,
 };
 use metadata_core::kv::KeyValueStore;
@@ -39,7 +38,7 @@ use super::{
     response_memory::ResponseMemory,
 };
 use crate::{
-    http::{params::QueryParams, problem_response::ApiResult, responses::ReadProblems},
+    http::{params::QueryParams, problem_response::ApiResult},
     kv::ReadRequirements,
 };
 
@@ -52,20 +51,7 @@ const EVENTS_BYTES: usize = 256 * 1024;
 /// The last event of a stream if the node shuts down.
 const LEAVING: &str = "event: leaving\ndata: {}\n\n";
 
-/// Follow changes
-///
-/// Streams server-sent events. Each event's data is a change, and its id is the revision. A `reset`
-/// event means that changes were missed: it is followed by all current keys and then a `complete`
-/// event. The client must then discard any keys that it did not receive.
-#[utoipa::path(
-    get, operation_id = "streamKeys", path = paths::KV_STREAM, tag = "key-value store",
-    params(KvStreamQuery,
-           ("Last-Event-ID" = Option<String>, Header, description = "Continue after this event")),
-    responses(
-        (status = 200, description = "Changes", body = KeyChangeInfo, content_type = "text/event-stream"),
-        ReadProblems,
-    )
-)]
+/// Handles `STREAM_KEYS`.
 pub(crate) async fn stream(
     client: KvClient,
     QueryParams(query): QueryParams<KvStreamQuery>,

@@ -5,10 +5,13 @@ use axum::{
     body::Body,
     http::{Method, Request},
 };
-use http_api::ErrorCode::{self, *};
+use http_api::{
+    ErrorCode::{self, *},
+    routes::CREATE_TOPIC,
+};
 use serde_json::{Value, json};
 
-use super::{super::router::BODY_BYTES_MAX, harness::TestNode};
+use super::harness::TestNode;
 
 const TOPICS: &str = "/api/v1/metadata/topics";
 const BROKERS: &str = "/api/v1/metadata/brokers";
@@ -306,12 +309,12 @@ async fn bodies_without_valid_json_are_refused() {
 #[tokio::test]
 async fn large_bodies_are_refused() {
     let node = node_with_a_topic().await;
-    let large = format!("\"{}\"", "x".repeat(BODY_BYTES_MAX));
+    let large = format!("\"{}\"", "x".repeat(CREATE_TOPIC.cost.body_bytes_max));
     let problem = node
         .send(Request::post(TOPICS).body(Body::from(large)).unwrap())
         .await
         .expect_problem(PayloadTooLarge);
-    assert_eq!(problem.fields["bound"], BODY_BYTES_MAX);
+    assert_eq!(problem.fields["bound"], CREATE_TOPIC.cost.body_bytes_max);
 }
 
 #[tokio::test]

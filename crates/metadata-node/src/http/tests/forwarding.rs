@@ -10,7 +10,7 @@ use axum::{
     response::Response,
 };
 use common::ListenerName;
-use http_api::{headers, paths};
+use http_api::{headers, routes};
 use http_body_util::BodyExt as _;
 use metadata_client::{HttpClient, HttpOptions, HttpRequest};
 use serde_json::json;
@@ -55,7 +55,7 @@ fn forwarded_stream_ends_with_its_login() {
     with_network(async |_| {
         let nodes = quorum().await;
         let follower = follower_with_a_user(&nodes).await;
-        let stream = forward(&follower, &nodes[0], paths::KV_STREAM, ALICE).await;
+        let stream = forward(&follower, &nodes[0], routes::STREAM_KEYS.path, ALICE).await;
         assert_eq!(stream.status(), 200);
         set_password(&nodes[0], "another password").await;
         timeout(Duration::from_secs(10), stream.into_body().collect()).await.unwrap().unwrap_err();
@@ -67,12 +67,12 @@ fn removed_node_forwards_only_status_requests_with_a_login() {
     with_network(async |_| {
         let nodes = quorum().await;
         let removed = follower_with_a_user(&nodes).await;
-        assert_eq!(forward(&removed, &nodes[0], paths::TOPICS, ALICE).await.status(), 200);
+        assert_eq!(forward(&removed, &nodes[0], routes::LIST_TOPICS.path, ALICE).await.status(), 200);
         nodes[0].consensus.remove_member(nodes[1].consensus.node_id()).await.unwrap();
         sleep(Duration::from_secs(5)).await;
         set_password(&nodes[0], "another password").await;
-        assert_eq!(forward(&removed, &nodes[0], paths::TOPICS, ALICE).await.status(), 503);
-        assert_eq!(forward(&removed, &nodes[0], paths::RAFT_STATUS, ALICE).await.status(), 200);
+        assert_eq!(forward(&removed, &nodes[0], routes::LIST_TOPICS.path, ALICE).await.status(), 503);
+        assert_eq!(forward(&removed, &nodes[0], routes::GET_RAFT_STATUS.path, ALICE).await.status(), 200);
     });
 }
 
@@ -83,9 +83,9 @@ fn anonymous_clients_leave_places_for_users() {
         let follower = follower_with_a_user(&nodes).await;
         let mut unread = Vec::new();
         for _ in 0..40 {
-            unread.push(forward(&follower, &nodes[0], paths::READYZ, None).await);
+            unread.push(forward(&follower, &nodes[0], routes::READYZ.path, None).await);
         }
-        assert_eq!(forward(&follower, &nodes[0], paths::TOPICS, ALICE).await.status(), 200);
+        assert_eq!(forward(&follower, &nodes[0], routes::LIST_TOPICS.path, ALICE).await.status(), 200);
     });
 }
 
@@ -99,12 +99,13 @@ fn client_does_not_use_another_quorum_at_an_advertised_address() {
         let broker = json!({
             "brokerId": 1, "host": "127.0.0.1", "port": 9_999, "incarnationId": id, "directoryId": id,
         });
-        given.post(paths::BROKERS, &broker).await.expect_status(201);
+        given.post(routes::REGISTER_BROKER.path, &broker).await.expect_status(201);
         let client = HttpClient::new(HttpOptions::default());
         client.routes().set_given(std::slice::from_ref(&given.url));
         client.routes().add_node(&other.url);
-        let get =
-            |node: &TestNode| client.send(HttpRequest::get(format!("{}{}", node.url, paths::CONTROLLER)));
+        let get = |node: &TestNode| {
+            client.send(HttpRequest::get(format!("{}{}", node.url, routes::GET_CONTROLLER.path)))
+        };
         assert_eq!(get(&given).await.unwrap().status, 200);
         assert!(get(&other).await.unwrap_err().was_not_received());
     });

@@ -8,6 +8,7 @@ use axum::{
     body::Body,
     http::{Method, Request},
 };
+use http_api::{ProcessRole, openapi::document};
 use proptest::{
     collection::{btree_map, vec},
     prelude::*,
@@ -18,7 +19,6 @@ use proptest::{
 use serde_json::{Value, json};
 
 use super::harness::TestNode;
-use crate::http::document;
 
 /// The number of requests per operation.
 const CASES: usize = 40;
@@ -150,12 +150,12 @@ async fn responses_to_random_requests_match_the_openapi_document() {
     node.register(101, 1).await;
     let orders = json!({"topicName": "orders", "numPartitions": 3, "replicationFactor": 1});
     node.post("/api/v1/metadata/topics", &orders).await.expect_status(201);
-    let document = serde_json::to_value(document()).unwrap();
+    let document = document(ProcessRole::MetadataNode);
     let mut generator = Generator::new(&document);
     for (template, operations) in document["paths"].as_object().unwrap() {
         // The runtime serves the first path, so the router does not have it. The response of the
         // second one does not end.
-        if [http_api::paths::LIVEZ, http_api::paths::KV_STREAM].contains(&template.as_str()) {
+        if [http_api::routes::LIVEZ.path, http_api::routes::STREAM_KEYS.path].contains(&template.as_str()) {
             continue;
         }
         for (method, operation) in operations.as_object().unwrap() {

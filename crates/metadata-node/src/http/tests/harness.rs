@@ -13,7 +13,7 @@ use http_api::{ErrorCode, Problem};
 use http_body_util::BodyExt;
 use runtime::{Tasks, budget::PoolCollector};
 use serde_json::Value;
-use settings::services_json::SecurityConfig;
+use settings::services_json::{BrokerTimings, SecurityConfig};
 use tower::ServiceExt;
 
 use crate::{
@@ -137,9 +137,11 @@ impl TestNode {
         };
         let consensus = Consensus::start(config, store.clone(), &opened, &tasks).await.unwrap();
         let config = ControllerConfig {
-            session_timeout,
-            leader_rebalance: Duration::from_millis(50),
-            leader_return_delay: None,
+            timings: BrokerTimings {
+                session_timeout,
+                leader_rebalance: Duration::from_millis(50),
+                ..BrokerTimings::default()
+            },
             configured_brokers: Vec::new(),
             replication_factor_cap: None,
         };

@@ -10,7 +10,7 @@ use axum::{
 };
 use common::ListenerName;
 use futures_util::{FutureExt as _, StreamExt as _};
-use http_api::{ErrorCode, paths};
+use http_api::{ErrorCode, routes};
 use runtime::clock;
 use serde_json::{Value, json};
 use testkit::with_network;
@@ -61,16 +61,16 @@ fn a_condition_in_the_wrong_place_is_refused() {
 fn no_write_ignores_an_unknown_parameter() {
     with_network(async |_| {
         let node = TestNode::leading().await;
-        let session = paths::kv_session(common::SessionId(Uuid::from_u128(1)));
+        let session = routes::RENEW_SESSION.path_with(&[&common::SessionId(Uuid::from_u128(1))]);
         for (method, path, body) in [
             ("PUT", format!("{KEYS}/a"), r#"{"value": 1}"#),
             ("POST", format!("{KEYS}/a"), r#"{"add": 1}"#),
             ("DELETE", format!("{KEYS}/a"), ""),
-            ("POST", paths::KV_BATCH.to_owned(), "{}"),
-            ("POST", paths::KV_SESSIONS.to_owned(), r#"{"ttlMs": 10000}"#),
+            ("POST", routes::CHANGE_KEYS.path.to_owned(), "{}"),
+            ("POST", routes::START_SESSION.path.to_owned(), r#"{"ttlMs": 10000}"#),
             ("POST", session.clone(), ""),
             ("DELETE", session, ""),
-            ("POST", paths::KEY_REVISION.to_owned(), r#"{"revision": 7}"#),
+            ("POST", routes::RAISE_KEY_REVISION.path.to_owned(), r#"{"revision": 7}"#),
         ] {
             let request = Request::builder().method(method).uri(format!("{path}?if_revision=0"));
             let response = node.send(request.body(Body::from(body)).unwrap()).await;

@@ -2,86 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use http_api::paths;
+use http_api::{ProcessRole, openapi::document, route::Server, routes};
 use serde_json::Value;
-
-use crate::http::document;
-
-/// All paths of the API of metadata nodes. The RPCs between nodes are not part of it.
-const PATHS: [&str; 60] = [
-    paths::CONTROLLER,
-    paths::CLUSTER,
-    paths::TOPICS,
-    paths::TOPIC,
-    paths::DELETED_TOPICS,
-    paths::DELETED_TOPIC,
-    paths::PARTITION_LEADER,
-    paths::BROKERS,
-    paths::BROKER,
-    paths::CONFIGS_OF_BROKER,
-    paths::BROKER_CONFIGS,
-    paths::CONFIGS_OF_GROUP,
-    paths::GROUP_CONFIGS,
-    paths::ACLS,
-    paths::USERS,
-    paths::USER,
-    paths::USER_PASSWORD,
-    paths::USER_CREDENTIALS,
-    paths::USER_CREDENTIAL,
-    paths::USER_TOKENS,
-    paths::USER_TOKEN,
-    paths::USER_ROLE,
-    paths::QUOTAS,
-    paths::WOULD_REFUSE,
-    paths::HEARTBEAT,
-    paths::ISR,
-    paths::SUSPICIONS,
-    paths::ELECTIONS,
-    paths::LEADER_EPOCHS,
-    paths::TIERS,
-    paths::SNAPSHOT,
-    paths::KEY_SNAPSHOT,
-    paths::KEY_REVISION,
-    paths::PRODUCER_IDS,
-    paths::INTERNAL_TOPICS,
-    paths::FEATURES,
-    paths::REASSIGNMENTS,
-    paths::HISTORY,
-    paths::DIFF,
-    paths::LOGS,
-    paths::RAFT_STATUS,
-    paths::RAFT_LOG,
-    paths::RAFT_EVENTS,
-    paths::RAFT_TERMS,
-    paths::RAFT_MEMBERS,
-    paths::RAFT_MEMBER,
-    paths::RAFT_MEMBER_REPLACE,
-    paths::RAFT_TRANSFER_LEADER,
-    paths::KV_KEYS,
-    paths::KV_KEY,
-    paths::KV_BATCH,
-    paths::KV_CHANGES,
-    paths::KV_STREAM,
-    paths::KV_SESSIONS,
-    paths::KV_SESSION,
-    paths::KV_STATUS,
-    paths::LIVEZ,
-    paths::READYZ,
-    paths::METRICS,
-    paths::OPENAPI,
-];
 
 #[test]
 fn document_contains_all_paths_of_clients() {
-    let document = serde_json::to_value(document()).unwrap();
+    let document = document(ProcessRole::MetadataNode);
     let described: BTreeSet<&str> =
         document["paths"].as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(described, PATHS.into_iter().collect());
+    let served = routes::all().filter(|route| route.server.includes(ProcessRole::MetadataNode));
+    let public = served.filter(|route| route.server != Server::Raft);
+    assert_eq!(described, public.map(|route| route.path).collect());
 }
 
 #[test]
 fn operations_have_unique_ids_summaries_and_responses() {
-    let document = serde_json::to_value(document()).unwrap();
+    let document = document(ProcessRole::MetadataNode);
     let mut ids = BTreeSet::new();
     for (path, operations) in document["paths"].as_object().unwrap() {
         for (method, operation) in operations.as_object().unwrap() {
@@ -109,7 +45,7 @@ fn all_references_can_be_resolved() {
             _ => {}
         }
     }
-    let document = serde_json::to_value(document()).unwrap();
+    let document = document(ProcessRole::MetadataNode);
     let mut found = BTreeSet::new();
     references(&document, &mut found);
     assert!(found.len() > 20, "{found:?}");
@@ -135,5 +71,5 @@ fn all_fields_are_in_camel_case() {
             _ => {}
         }
     }
-    check(&serde_json::to_value(document()).unwrap()["components"]);
+    check(&document(ProcessRole::MetadataNode)["components"]);
 }

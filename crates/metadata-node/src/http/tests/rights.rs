@@ -10,14 +10,13 @@ use axum::{
 };
 use common::ListenerName;
 use futures_util::FutureExt as _;
-use http_api::rights::{self, Right};
+use http_api::{ProcessRole, openapi::document, rights::Right, routes};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityConfig};
 use tower::ServiceExt as _;
 
 use super::harness::{TestNode, founders};
-use crate::http::document;
 
 const TOPICS: &str = "/api/v1/metadata/topics";
 
@@ -99,34 +98,34 @@ async fn a_purging_deletion_displaces_no_deleted_topic() {
         node.post(TOPICS, &topic).await.expect_status(201);
         delete(&format!("{TOPICS}/t{number}")).await;
     }
-    let before = node.get(http_api::paths::DELETED_TOPICS).await.expect_status(200);
+    let before = node.get(routes::LIST_DELETED_TOPICS.path).await.expect_status(200);
     delete(&format!("{TOPICS}/orders?purge=true")).await;
-    assert_eq!(node.get(http_api::paths::DELETED_TOPICS).await.expect_status(200), before);
+    assert_eq!(node.get(routes::LIST_DELETED_TOPICS.path).await.expect_status(200), before);
 }
 
 #[tokio::test]
 async fn each_request_needs_a_permission() {
     let node = node_with_a_user().await;
     let router = secure_router(&node, AuthorizationMode::Enforce);
-    let document = serde_json::to_value(document()).unwrap();
+    let document = document(ProcessRole::MetadataNode);
     for (template, operations) in document["paths"].as_object().unwrap() {
         // The response does not end.
-        if template == http_api::paths::KV_STREAM {
+        if template == routes::STREAM_KEYS.path {
             continue;
         }
         let path = template.split('/').map(|part| if part.starts_with('{') { "1" } else { part });
         let path = path.collect::<Vec<_>>().join("/");
         for method in operations.as_object().unwrap().keys() {
             let method = Method::from_bytes(method.to_uppercase().as_bytes()).unwrap();
-            let right = rights::find(method.as_str(), template);
+            let right = routes::find(method.as_str(), &path).unwrap().right;
             let (anonymous, _) = send(&router, &method, &path, None).await;
             let (alice, problem) = send(&router, &method, &path, Some(ALICE)).await;
             let context = format!("{method} {path}: {anonymous} {alice} {problem}");
-            match right.unwrap_or_else(|| panic!("{method} {template} is missing in `RIGHTS`")) {
+            match right {
                 Right::Anyone => {
                     assert!(!matches!(anonymous.as_u16(), 401 | 403), "{context}");
                 }
-                Right::User | Right::Contents => {
+                Right::User | Right::Contents(_) => {
                     assert_eq!(anonymous, StatusCode::UNAUTHORIZED, "{context}");
                     assert!(!matches!(alice.as_u16(), 401 | 403), "{context}");
                 }
@@ -311,16 +310,74 @@ async fn only_administrators_give_permissions_before_they_are_enforced() {
     node.call(Method::PUT, "/api/v1/metadata/users/admin/password", &password).await.expect_status(200);
     let admin = "Basic YWRtaW46cGVuY2ls";
     let router = secure_router(&node, AuthorizationMode::Report);
-    let of_nodes = rights::RIGHTS.iter().filter(|(_, path, _)| !path.starts_with("/api/v1/storage/"));
-    let changes = of_nodes.filter(|(_, _, right)| *right == Right::Access);
-    for (method, template, _) in changes {
-        let path = template.split('/').map(|part| if part.starts_with('{') { "9" } else { part });
+    let of_nodes = routes::all().filter(|route| route.server.includes(ProcessRole::MetadataNode));
+    for route in of_nodes.filter(|route| route.right == Right::Access) {
+        let path = route.path.split('/').map(|part| if part.starts_with('{') { "9" } else { part });
         let path = path.collect::<Vec<_>>().join("/");
-        let method = Method::from_bytes(method.as_bytes()).unwrap();
+        let method = Method::from_bytes(route.method.as_bytes()).unwrap();
         let (anonymous, _) = send(&router, &method, &path, None).await;
         let (alice, _) = send(&router, &method, &path, Some(ALICE)).await;
         let (admin, _) = send(&router, &method, &path, Some(admin)).await;
         assert_eq!((anonymous, alice), (StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN), "{method} {path}");
         assert!(!matches!(admin.as_u16(), 401 | 403), "{method} {path}: {admin}");
+    }
+}
+
+async fn add_acl(node: &TestNode, permission: &str, operation: &str, kind: &str, name: &str) {
+    let acl = json!({
+        "resourceType": kind, "resourceName": name, "principal": "User:alice",
+        "operation": operation, "permission": permission,
+    });
+    node.post(routes::ALTER_ACLS.path, &json!({"add": [acl]})).await.expect_status(200);
+}
+
+#[tokio::test]
+async fn an_addition_shows_its_sum_only_to_readers() {
+    const KEY: &str = "/api/v1/kv/keys/pin";
+    let node = node_with_a_user().await;
+    node.call(Method::PUT, KEY, &json!({"value": 4711})).await.expect_status(200);
+    let router = secure_router(&node, AuthorizationMode::Enforce);
+    let requests = [
+        (KEY, json!({"add": 0}), 200),
+        (routes::CHANGE_KEYS.path, json!({"do": [{"add": {"key": "pin", "by": 0}}]}), 200),
+        (KEY, json!({"add": 9_007_199_254_740_000_i64}), 422),
+    ];
+    for (operation, is_shown) in [("WRITE", false), ("READ", true)] {
+        add_acl(&node, "ALLOW", operation, "KEY", "pin").await;
+        for (path, body, expected) in &requests {
+            let (status, response) =
+                send_request(&router, Request::post(*path), Some(ALICE), body.to_string().into()).await;
+            assert_eq!(status.as_u16(), *expected, "{response}");
+            assert_eq!(response.to_string().contains("4711"), is_shown, "{response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_settings_shows_no_others_to_a_user_who_may_not_read_them() {
+    let node = node_with_a_user().await;
+    for (kind, name) in [("CLUSTER", "kafka-cluster"), ("GROUP", "g")] {
+        add_acl(&node, "ALLOW", "ALTER_CONFIGS", kind, name).await;
+        add_acl(&node, "DENY", "DESCRIBE_CONFIGS", kind, name).await;
+    }
+    let router = secure_router(&node, AuthorizationMode::Enforce);
+    let config = |name: &str, value: &str| json!({"configs": {name: value}});
+    let quota = |name: &str, value: u32| json!({"entity": {"user": "bob"}, "limits": {name: value}});
+    let cases = [
+        ("broker-configs", config("log.retention.ms", "47110"), config("log.retention.bytes", "48150")),
+        (
+            "groups/g/configs",
+            config("share.session.timeout.ms", "47110"),
+            config("consumer.session.timeout.ms", "48150"),
+        ),
+        ("quotas", quota("producer_byte_rate", 47_110), quota("consumer_byte_rate", 48_150)),
+    ];
+    for (resource, hidden, own) in cases {
+        let path = format!("/api/v1/metadata/{resource}");
+        node.call(Method::PATCH, &path, &hidden).await.expect_status(200);
+        let (status, response) =
+            send_request(&router, Request::patch(path), Some(ALICE), own.to_string().into()).await;
+        let text = response.to_string();
+        assert!(status == StatusCode::OK && text.contains("48150") && !text.contains("47110"), "{text}");
     }
 }

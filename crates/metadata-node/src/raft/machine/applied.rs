@@ -10,15 +10,13 @@ use metadata_core::{
     ChangeLog, Lineage, State,
     kv::{KeyHistory, KeyValueStore},
 };
-use runtime::lock::abort_if_poisoned;
+use runtime::{lock::abort_if_poisoned, memory::MemoryShare};
 use tokio::sync::watch;
 
 use crate::raft::types::{LogId, RaftId, StoredMembership};
 
 /// The maximum number of key changes that a node retains for watching clients.
 const KEY_CHANGES_MAX: usize = 100_000;
-/// The maximum size of these changes in memory, in bytes (estimated).
-const KEY_CHANGES_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The result of applying the committed log. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -92,7 +90,7 @@ impl StateHandle {
         let revision = applied.kv.revision();
         let history = RecentHistory {
             metadata: new_change_log(version),
-            keys: KeyHistory::new(revision, KEY_CHANGES_MAX, KEY_CHANGES_BYTES_MAX),
+            keys: KeyHistory::new(revision, KEY_CHANGES_MAX, MemoryShare::KeyHistory.bytes()),
         };
         Self {
             applied: RwLock::new((applied, history)),

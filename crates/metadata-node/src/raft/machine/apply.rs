@@ -21,16 +21,15 @@ use runtime::blocking;
 use super::{
     applied::{AppliedState, RecentHistory, StateHandle, new_change_log},
     codec,
-    log_size::is_snapshot_worthwhile,
-    snapshot::{SnapshotBuilder, SnapshotData, decode_off_thread},
+    snapshot::{SnapshotBuilder, SnapshotData, decode_off_thread, is_snapshot_worthwhile},
 };
 use crate::{
     raft::{
-        log_store::from_row,
+        log_store::{from_row, position},
         metrics::RaftMetrics,
         types::{Decision, EntryPayload, LogId, LogProposal, SnapshotMeta, StoredMembership, TypeConfig},
     },
-    store::{AppliedEntry, LogPosition, ProjectionImage, Store},
+    store::{AppliedEntry, ProjectionImage, Store},
 };
 
 /// The maximum number of entries that are applied under one write lock. Readers wait for at most
@@ -116,7 +115,7 @@ impl StateMachine {
                 // counted once.
                 if let Some(responder) = responder {
                     answers.push((responder, decided));
-                    self.raft_metrics.add_unclean_elections(unclean_elections);
+                    self.raft_metrics.unclean_elections.inc_by(unclean_elections);
                 }
             }
         };
@@ -272,11 +271,6 @@ pub(crate) async fn replay(store: &Store, cluster_id: ClusterId) -> io::Result<(
             changes.push(&apply_entry(&mut applied, entry.log_id, entry.payload)?.changes);
         }
     }
-}
-
-/// Converts a log id to the store's representation.
-pub(crate) fn position(log_id: LogId) -> LogPosition {
-    LogPosition { term: log_id.committed_leader_id().term, index: log_id.index }
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {

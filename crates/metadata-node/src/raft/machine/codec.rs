@@ -23,9 +23,10 @@ use metadata_core::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::{AppliedState, apply::position};
+use super::AppliedState;
 use crate::{
     raft::{
+        log_store::position,
         types::{LogId, StoredMembership},
         wire::{WireLogId, WireStoredMembership},
     },

@@ -1,12 +1,19 @@
 //! Building, storing, sending and receiving snapshots.
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 use bytes::{Bytes, BytesMut};
 use common::ClusterId;
 use futures_util::{Stream, StreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
+use metadata_core::kv::KeyValueStore;
 use openraft::{RaftSnapshotBuilder, alias::SnapshotOf};
 use runtime::{blocking, clock};
 use tokio::time::Instant;
@@ -27,6 +34,11 @@ use crate::{
 const CHUNK_BYTES: usize = 64 * 1024;
 /// The maximum compressed size of a received snapshot: about 10 million partitions.
 const SNAPSHOT_BYTES_MAX: usize = 512 * 1024 * 1024;
+/// A snapshot is worthwhile once the log written since the last one is this many times the
+/// snapshot's size.
+const LOG_FACTOR: u64 = 4;
+/// The size of a key-value record in a snapshot, excluding its key and value.
+const RECORD_BYTES: u64 = 200;
 
 /// A compressed snapshot. One that was received from a peer also carries its decoded state.
 #[derive(Debug)]
@@ -160,5 +172,44 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             last_membership: self.view.membership.clone(),
         };
         Ok(openraft::Snapshot { meta, snapshot: SnapshotData::stored(bytes) })
+    }
+}
+
+/// The estimated size of the key-value store in a snapshot, in bytes.
+fn snapshot_bytes(kv: &KeyValueStore) -> u64 {
+    kv.bytes() as u64 + kv.record_count() as u64 * RECORD_BYTES
+}
+
+/// Whether the log has grown enough to justify a snapshot. Always true if the key-value store is
+/// empty.
+pub(super) fn is_snapshot_worthwhile(kv: &KeyValueStore, log_bytes: &AtomicU64) -> bool {
+    log_bytes.load(Ordering::Relaxed) >= LOG_FACTOR * snapshot_bytes(kv)
+}
+
+#[cfg(test)]
+mod tests {
+    use common::Revision;
+    use metadata_core::kv::{JsonText, Key, KvBatch, KvCommand, KvOperation, KvProposal};
+
+    use super::*;
+
+    #[test]
+    fn a_large_store_needs_a_larger_log() {
+        let mut kv = KeyValueStore::default();
+        assert!(is_snapshot_worthwhile(&kv, &AtomicU64::new(0)), "the metadata alone has no such limit");
+        let value = JsonText::new(&format!("\"{}\"", "a".repeat(10_000))).unwrap();
+        let put = KvOperation::Put { key: Key::new("a").unwrap(), value, session: None, ttl_ms: None };
+        let batch = KvBatch { operations: vec![put], ..KvBatch::default() };
+        let proposal = KvProposal {
+            time_ms: 0,
+            author: String::new(),
+            principal: None,
+            sender: None,
+            request_id: None,
+            kv: KvCommand::Batch(batch),
+        };
+        kv.apply(Revision(1), &proposal).result.result.unwrap();
+        assert!(!is_snapshot_worthwhile(&kv, &AtomicU64::new(40_000)));
+        assert!(is_snapshot_worthwhile(&kv, &AtomicU64::new(42_000)));
     }
 }

@@ -2,12 +2,14 @@
 //! peer.
 
 mod connection;
+mod context;
 mod factory;
 mod late_commits;
 mod peer;
 
-pub(crate) use connection::{Body, Connection};
-pub(crate) use factory::{PeerReport, Peers};
+pub(crate) use connection::Body;
+pub(crate) use context::PeerReport;
+pub(crate) use factory::Peers;
 pub(crate) use peer::{
-    PROOF_HEADER, PeerClient, REQUEST_HEADER, SLOWDOWN_HEADER, STARTS_HEADER, STORAGE_ID_HEADER, path,
+    PROOF_HEADER, PeerClient, REQUEST_HEADER, SLOWDOWN_HEADER, STARTS_HEADER, STORAGE_ID_HEADER,
 };

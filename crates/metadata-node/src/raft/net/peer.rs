@@ -10,7 +10,7 @@ use bytes::Bytes;
 use common::Term;
 use futures_util::{Stream, future::BoxFuture, stream::BoxStream};
 use http::{HeaderName, HeaderValue, Method, header};
-use http_api::raft::RaftEventKind;
+use http_api::{raft::RaftEventKind, routes::raft_rpc};
 use http_body_util::{BodyExt, Full};
 use openraft::{
     OptionalSend, RaftNetworkV2,
@@ -27,7 +27,7 @@ use uuid::Uuid;
 
 use super::{
     connection::{Body, Connection, Endpoint, PeerError},
-    factory::{PeerContext, PeerReport},
+    context::{PeerContext, PeerReport},
     late_commits,
 };
 use crate::{
@@ -39,22 +39,9 @@ use crate::{
     },
 };
 
-/// The paths of the RPCs between nodes.
-pub(crate) mod path {
-    pub(crate) const APPEND_ENTRIES: &str = "/api/v1/raft/append-entries";
-    pub(crate) const PRE_VOTE: &str = "/api/v1/raft/pre-vote";
-    pub(crate) const REQUEST_VOTE: &str = "/api/v1/raft/request-vote";
-    pub(crate) const INSTALL_SNAPSHOT: &str = "/api/v1/raft/install-snapshot";
-    pub(crate) const TIMEOUT_NOW: &str = "/api/v1/raft/timeout-now";
-    pub(crate) const READ_INDEX: &str = "/api/v1/raft/read-index";
-    pub(crate) const HELLO: &str = "/api/v1/raft/hello";
-    pub(crate) const CARD: &str = "/api/v1/raft/card";
-    pub(crate) const KEY_VALUE: &str = "/api/v1/raft/key-value";
-}
-
 /// The paths of read-only requests. They carry no proof, because the recipient's address is
 /// untrusted: it can come from an operator's request to add a member.
-const WITHOUT_PROOF: [&str; 2] = [path::HELLO, path::CARD];
+const WITHOUT_PROOF: [&str; 2] = [raft_rpc::HELLO.path, raft_rpc::CARD.path];
 
 /// Carries the responding node's storage id.
 pub(crate) const STORAGE_ID_HEADER: HeaderName = HeaderName::from_static("x-raft-storage-id");
@@ -105,14 +92,14 @@ impl PeerClient {
 
     /// Requests the node's state; see [`wire::Hello`].
     pub(crate) async fn hello(&mut self, timeout: Duration) -> Result<wire::Hello, PeerError> {
-        self.post(path::HELLO, &(), timeout).await
+        self.post(raft_rpc::HELLO.path, &(), timeout).await
     }
 
     /// Requests the node's card.
     pub(crate) async fn card(&mut self, timeout: Duration) -> Result<wire::NodeCard, PeerError> {
         let request =
             wire::CardRequest { proof_digest: Some(self.context.identity.proof_digest_for(self.id.node())) };
-        let card: wire::NodeCard = self.call(path::CARD, &request, timeout).await?;
+        let card: wire::NodeCard = self.call(raft_rpc::CARD.path, &request, timeout).await?;
         if card.node_id != self.id.node() || card.cluster_id != *self.context.identity.cluster_id() {
             return Err(PeerError::OtherNode {
                 expected: self.id.node(),
@@ -128,7 +115,7 @@ impl PeerClient {
         &mut self,
         timeout: Duration,
     ) -> Result<wire::ReadIndexResponse, PeerError> {
-        self.post(path::READ_INDEX, &(), timeout).await
+        self.post(raft_rpc::READ_INDEX.path, &(), timeout).await
     }
 
     /// Sends a key-value command to the leader. The command must be idempotent.
@@ -137,7 +124,7 @@ impl PeerClient {
         command: &ForwardedCommand,
         timeout: Duration,
     ) -> Result<ForwardedResult, PeerError> {
-        self.post(path::KEY_VALUE, command, timeout).await
+        self.post(raft_rpc::KEY_VALUE.path, command, timeout).await
     }
 
     /// Sends a request, and records whether the node is reachable.
@@ -299,7 +286,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             entries: entries.map_err(|error| RPCError::Network(NetworkError::new(&error)))?,
         };
         let answer: AppendResponse = self
-            .post(path::APPEND_ENTRIES, &request, timeout)
+            .post(raft_rpc::APPEND_ENTRIES.path, &request, timeout)
             .await
             .and_then(|answer| {
                 if let AppendResponse::HigherVote { vote } = &answer {
@@ -337,7 +324,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.record_request(RaftEventKind::VoteRequested, &rpc);
-        self.ask_for_vote(path::REQUEST_VOTE, rpc).await
+        self.ask_for_vote(raft_rpc::REQUEST_VOTE.path, rpc).await
     }
 
     async fn pre_vote(
@@ -349,7 +336,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             return Err(RPCError::Network(NetworkError::from_string("the leader is waiting for this node")));
         }
         self.record_request(RaftEventKind::PreVoteRequested, &rpc);
-        self.ask_for_vote(path::PRE_VOTE, rpc).await
+        self.ask_for_vote(raft_rpc::PRE_VOTE.path, rpc).await
     }
 
     async fn full_snapshot(
@@ -369,7 +356,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let head = HeaderValue::from_str(&head).map_err(|error| unsendable(error.to_string()))?;
         let data = snapshot.snapshot;
         let headers = [(REQUEST_HEADER, head), (PROOF_HEADER, self.proof.clone())];
-        let send = self.exchange(path::INSTALL_SNAPSHOT, &headers, || data.body());
+        let send = self.exchange(raft_rpc::INSTALL_SNAPSHOT.path, &headers, || data.body());
         let answer = tokio::select! {
             answer = tokio::time::timeout(timeout, send) => answer,
             closed = cancel => return Err(StreamingError::Closed(closed)),
@@ -398,10 +385,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             to: *req.to_node_id(),
             last_log_id: req.last_log_id().copied().map(Into::into),
         };
-        let answer: wire::TransferResponse = self
-            .post(path::TIMEOUT_NOW, &request, timeout)
-            .await
-            .map_err(|error| self.rpc_error(RPCTypes::TransferLeader, timeout, &error))?;
+        let answer: wire::TransferResponse =
+            self.post(raft_rpc::TIMEOUT_NOW.path, &request, timeout)
+                .await
+                .map_err(|error| self.rpc_error(RPCTypes::TransferLeader, timeout, &error))?;
         if let Some(reason) = answer.refused {
             tracing::warn!(
                 event = "raft.transfer_refused",

@@ -137,7 +137,8 @@ impl Quorum {
             max_feature_level: None,
         };
         let bodies = runtime::budget::Budget::new("raft_bodies", 64 << 20);
-        let app = raft_rpc::router(consensus.clone(), bodies).merge(http_server::livez(&tasks, livez));
+        let app = http_server::router(raft_rpc::endpoints(&consensus, bodies), ())
+            .merge(http_server::livez(&tasks, livez));
         http_server::serve(&tasks, listener, app, HttpLimits::default(), KnownHosts::default());
         let joining = consensus.clone();
         #[expect(clippy::disallowed_methods, reason = "a test that checks the result of the task")]

@@ -156,7 +156,7 @@ fn leader_that_is_gone_is_replaced_before_its_lease_ends() {
         // The lease alone would take 300 ms.
         assert!(stopped.elapsed() <= Duration::from_millis(50), "{:?}", stopped.elapsed());
         let early: u64 =
-            quorum.nodes.values().map(|node| node.consensus.raft_metrics().early_elections()).sum();
+            quorum.nodes.values().map(|node| node.consensus.raft_metrics().early_elections.get()).sum();
         assert!(early >= 1);
     });
 }
@@ -231,7 +231,7 @@ async fn broken_watch_does_not_cause_an_election() {
     }
     assert_eq!(quorum.node(quorum.leader().await).leader().term, term);
     for node in quorum.nodes.values() {
-        assert_eq!(node.consensus.raft_metrics().early_elections(), 0);
+        assert_eq!(node.consensus.raft_metrics().early_elections.get(), 0);
     }
 }
 

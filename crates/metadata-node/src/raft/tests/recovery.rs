@@ -7,9 +7,8 @@ use uuid::Uuid;
 
 use super::harness::{Quorum, fresh_addresses};
 use crate::raft::{
-    KvWrite,
+    KvWrite, RpcRefusal,
     identity::NodeIdentity,
-    inbound::RpcRefusal,
     recovery::{self, RecoveryError},
     types::RaftId,
     wire::MemberStatus,

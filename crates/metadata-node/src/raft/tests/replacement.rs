@@ -10,9 +10,8 @@ use uuid::Uuid;
 use super::harness::{Quorum, within};
 use crate::{
     raft::{
-        Admission, AdmissionError, Consensus, MembershipError,
+        Admission, AdmissionError, Consensus, MembershipError, RpcRefusal,
         identity::{MisdirectedRequest, NodeIdentity},
-        inbound::RpcRefusal,
         wire::{VoteRequest, WireVote},
     },
     store::{RaftId, memory::MemoryDatabase},

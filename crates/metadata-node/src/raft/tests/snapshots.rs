@@ -24,9 +24,9 @@ async fn node_that_is_far_behind_receives_a_snapshot() {
     quorum.start(away).await;
     quorum.converged().await;
     // The counter is updated after the state.
-    let counted = || (quorum.node(away).raft_metrics().snapshots_installed() > 0).then_some(());
+    let counted = || (quorum.node(away).raft_metrics().snapshots_installed.get() > 0).then_some(());
     quorum.eventually("the snapshot to be counted", counted).await;
-    assert_eq!(quorum.node(away).raft_metrics().snapshots_installed(), 1);
+    assert_eq!(quorum.node(away).raft_metrics().snapshots_installed.get(), 1);
     assert_eq!(quorum.node(away).read(metadata_core::State::broker_count), 1000);
     quorum.node(away).read(|state| state.check_invariants()).unwrap();
 
@@ -35,5 +35,5 @@ async fn node_that_is_far_behind_receives_a_snapshot() {
     quorum.start(away).await;
     assert!(quorum.node(away).read(metadata_core::State::broker_count) >= 200);
     quorum.converged().await;
-    assert_eq!(quorum.node(away).raft_metrics().snapshots_installed(), 0);
+    assert_eq!(quorum.node(away).raft_metrics().snapshots_installed.get(), 0);
 }

@@ -1,10 +1,8 @@
 //! The permissions of a client in the schema registry. ACLs name subjects with their context.
 
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
-use http_api::{
-    Problem,
-    schemas::{SchemaDetails, Scope, Subject},
-};
+use http_api::Problem;
+use registry::{SchemaDetails, Scope, Subject};
 
 use super::Permissions;
 use crate::refusals::lacking;

@@ -31,6 +31,12 @@ pub enum TokenError {
     /// The user name claim is missing or is not a valid name.
     #[error("the token does not name a user in the claim that `security.oidc.userClaim` selects")]
     User,
+    /// The groups are stored elsewhere, or are not strings.
+    #[error(
+        "the claim that `security.oidc.groupsClaim` selects does not list the user's groups; \
+         let the issuer send fewer groups, or select another claim"
+    )]
+    Groups,
     /// The token is no longer valid.
     #[error("the token has expired")]
     Expired,

@@ -71,9 +71,36 @@ impl Validator {
         let name = user.and_then(|user| PrincipalName::of_user(user).ok());
         let principal = Principal::authenticated(name.ok_or(TokenError::User)?);
         // Skip groups that are not valid role names, because no ACL can refer to them.
-        let groups = find(&claims, &self.groups_claim).into_iter().flat_map(texts);
-        let roles = groups.filter_map(|group| RoleName::new(group).ok()).collect();
+        let groups = groups(&claims, &self.groups_claim).ok_or(TokenError::Groups)?;
+        let roles = groups.into_iter().filter_map(|group| RoleName::new(group).ok()).collect();
         Ok(OidcUser { principal, roles, expires_at_ms })
+    }
+}
+
+/// Returns the user's groups, or `None` if they are unknown. Such a user must not log in, because
+/// a DENY could apply to one of the groups.
+fn groups<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<Vec<&'a str>> {
+    let nested = name.split_once('.');
+    // OpenID Connect Core 1.0, section 5.6.2: these claims must be fetched from elsewhere.
+    if let Some(references) = claims.get("_claim_names") {
+        let references = references.as_object()?;
+        if references.contains_key(name) || nested.is_some_and(|(object, _)| references.contains_key(object))
+        {
+            return None;
+        }
+    }
+    match (claims.get(name), nested) {
+        (Some(Value::String(group)), _) => Some(vec![group.as_str()]),
+        (Some(Value::Array(groups)), _) => groups.iter().map(Value::as_str).collect(),
+        (None, Some((object, field))) if claims.contains_key(object) => {
+            groups(claims.get(object)?.as_object()?, field)
+        }
+        // Issuers omit the claim for a user without groups. If Microsoft Entra ID omits it for lack
+        // of space, it sends `hasgroups`.
+        (None | Some(Value::Null), _) => {
+            (name != "groups" || !claims.contains_key("hasgroups")).then(Vec::new)
+        }
+        (Some(_), _) => None,
     }
 }
 
@@ -183,6 +210,32 @@ mod tests {
             verify(&key_set(&[&SigningKey::ed25519("b")]), &token, NOW_MS),
             Err(TokenError::UnknownKey)
         );
+    }
+
+    #[test]
+    fn a_token_with_unknown_groups_is_refused() {
+        let key = SigningKey::ed25519("a");
+        let keys = key_set(&[&key]);
+        for (groups_claim, added, roles) in [
+            ("groups", json!({}), Some(0)),
+            ("groups", json!({"groups": null}), Some(0)),
+            ("groups", json!({"groups": "temps", "_claim_names": {"address": "a"}}), Some(1)),
+            ("groups", json!({"_claim_names": {"groups": "a"}}), None),
+            ("groups", json!({"groups": [], "_claim_names": {"groups": "a"}}), None),
+            ("groups", json!({"hasgroups": true}), None),
+            ("groups", json!({"groups": {"temps": true}}), None),
+            ("groups", json!({"groups": ["staff", 7]}), None),
+            ("roles", json!({"hasgroups": true, "_claim_names": {"groups": "a"}}), Some(0)),
+            ("app.roles", json!({"app": {}}), Some(0)),
+            ("app.roles", json!({"app": "temps"}), None),
+            ("app.roles", json!({"_claim_names": {"app": "a"}}), None),
+        ] {
+            let mut claims = claims();
+            claims.as_object_mut().unwrap().extend(added.as_object().unwrap().clone());
+            let validator = Validator { groups_claim: groups_claim.to_owned(), ..validator() };
+            let user = validator.verify(&keys, &SignedToken::parse(&key.sign(&claims)).unwrap(), NOW_MS);
+            assert_eq!(user.map(|user| user.roles.len()), roles.ok_or(TokenError::Groups), "{added}");
+        }
     }
 
     #[test]

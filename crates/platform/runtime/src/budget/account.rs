@@ -27,7 +27,8 @@ impl Budget {
     /// A reservation that waits this long signals a shortage; see [`Account::causes_shortage`].
     pub const SHORTAGE_TIMEOUT: Duration = SHORTAGE_TIMEOUT;
 
-    /// Creates a budget. `name` is the label `pool` of its metrics.
+    /// Creates a budget. `name` is the label `pool` of its metrics. Take `bytes_max` from a
+    /// [`MemoryShare`](crate::memory::MemoryShare).
     pub fn new(name: &'static str, bytes_max: usize) -> Self {
         Self { name, ledger: Arc::new(Mutex::new(Ledger::new(bytes_max))) }
     }

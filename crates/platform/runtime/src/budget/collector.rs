@@ -3,17 +3,13 @@
 use std::fmt;
 
 use common::pool::PoolUsage;
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
-};
 
 use super::Budget;
+use crate::metrics::scrape::Scrape;
 
 type ReadUsage = Box<dyn Fn() -> PoolUsage + Send + Sync>;
 
-/// Reports the pools of a process. Register only one, because all pools share metric names.
+/// Reports the pools of a process. Use only one, because all pools share metric names.
 #[derive(Default)]
 pub struct PoolCollector(Vec<(&'static str, ReadUsage)>);
 
@@ -28,40 +24,29 @@ impl PoolCollector {
         let budget = budget.clone();
         self.add(budget.name, move || budget.lock().pool_usage());
     }
+
+    pub fn write_metrics(&self, scrape: &mut Scrape) {
+        let pools: Vec<_> = self.0.iter().map(|(name, usage)| (*name, usage())).collect();
+        let mut each = scrape.each(&pools, |(name, _)| vec![("pool", (*name).to_owned())]);
+        each.gauge("dmq_pool_bytes", "Reserved memory, by pool", |(_, it)| it.bytes);
+        each.gauge("dmq_pool_max_bytes", "Size of a memory pool", |(_, it)| it.max_bytes);
+        each.gauge(
+            "dmq_pool_largest_share_bytes",
+            "Memory of the user that holds the most of a pool",
+            |(_, it)| it.largest_share_bytes,
+        );
+        each.gauge("dmq_pool_waiting", "Requests that wait for memory, by pool", |(_, it)| it.waiting);
+        each.counter("dmq_pool_waits", "Requests that had to wait for memory, by pool", |(_, it)| it.waits);
+        each.counter(
+            "dmq_pool_refusals",
+            "Requests that were refused for lack of memory, by pool",
+            |(_, it)| it.refusals,
+        );
+    }
 }
 
 impl fmt::Debug for PoolCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.0.iter().map(|(name, _)| name)).finish()
-    }
-}
-
-impl Collector for PoolCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let pools: Vec<_> = self.0.iter().map(|(name, usage)| ([("pool", *name)], usage())).collect();
-        let mut gauge = |name, help, read: fn(&PoolUsage) -> usize| -> fmt::Result {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            for (labels, usage) in &pools {
-                let value = i64::try_from(read(usage)).unwrap_or(i64::MAX);
-                ConstGauge::new(value).encode(family.encode_family(labels)?)?;
-            }
-            Ok(())
-        };
-        gauge("dmq_pool_bytes", "Reserved memory, by pool", |it| it.bytes)?;
-        gauge("dmq_pool_max_bytes", "Size of a memory pool", |it| it.max_bytes)?;
-        let help = "Memory of the user that holds the most of a pool";
-        gauge("dmq_pool_largest_share_bytes", help, |it| it.largest_share_bytes)?;
-        gauge("dmq_pool_waiting", "Requests that wait for memory, by pool", |it| it.waiting)?;
-        let mut counter = |name, help, read: fn(&PoolUsage) -> u64| -> fmt::Result {
-            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            for (labels, usage) in &pools {
-                ConstCounter::new(read(usage)).encode(family.encode_family(labels)?)?;
-            }
-            Ok(())
-        };
-        counter("dmq_pool_waits", "Requests that had to wait for memory, by pool", |it| it.waits)?;
-        counter("dmq_pool_refusals", "Requests that were refused for lack of memory, by pool", |it| {
-            it.refusals
-        })
     }
 }

@@ -14,7 +14,6 @@ mod collector;
 mod keyed_semaphore;
 mod ledger;
 mod long_work;
-mod memory_limit;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -25,6 +24,4 @@ pub use collector::PoolCollector;
 pub use common::pool::{Class, Owner};
 pub use keyed_semaphore::KeyedSemaphore;
 pub use long_work::{LongWork, OwnerThread};
-pub(crate) use memory_limit::configured_limit;
-pub use memory_limit::{fit_to_memory_limit, machine_memory, memory_headroom, memory_limit};
 pub use turns::{Turn, Turns};

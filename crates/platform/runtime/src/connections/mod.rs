@@ -11,6 +11,5 @@ mod ranking;
 
 pub use pool::record_request_with_turns;
 pub use pool::{
-    ConnectionLimits, ConnectionPool, ConnectionSlot, begin_rating, connections_within, current_client,
-    record_request,
+    ConnectionLimits, ConnectionPool, ConnectionSlot, begin_rating, current_client, record_request,
 };

@@ -25,9 +25,6 @@ use crate::{
 /// The number of evicted connections that may still be open when the next one is accepted.
 const CLOSING_MAX: usize = 8;
 
-/// The number of connections that any memory limit allows.
-const CONNECTIONS_MIN: usize = 256;
-
 tokio::task_local! {
     static CURRENT: Arc<Connection>;
 }
@@ -88,11 +85,6 @@ struct LatestRequest {
 /// The place of a connection in its pool. It becomes free when this is dropped.
 #[derive(Debug)]
 pub struct ConnectionSlot(Arc<Connection>);
-
-/// Returns the number of connections that fit into `memory_bytes`.
-pub fn connections_within(memory_bytes: usize, bytes_per_connection: usize) -> usize {
-    (memory_bytes / bytes_per_connection).max(CONNECTIONS_MIN)
-}
 
 /// Returns the client of the latest request on this task's connection. Other tasks work for the
 /// cluster.

@@ -28,4 +28,5 @@ pub use meter::{
     charge_to, credit_login, credit_records, forfeit_credit, poll_turn, take_identified, take_turn,
 };
 pub(crate) use meter::{charged, metered};
-pub(crate) use scheduler::{CpuCollector, CpuScheduler, is_pacing_enabled};
+pub(crate) use scheduler::{CpuScheduler, is_pacing_enabled, write_metrics};
+pub(crate) use utilization::TICKS_PER_SECOND;

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    env, fmt,
+    env,
     num::NonZero,
     sync::{
         Arc, LazyLock, Mutex,
@@ -13,11 +13,6 @@ use std::{
 };
 
 use common::pool::{Class, Owner};
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric as _},
-    metrics::{MetricType, counter::ConstCounter},
-};
 use tokio::{runtime::Handle, time::Instant};
 
 use super::{
@@ -25,7 +20,7 @@ use super::{
     share::CpuShare,
     utilization::CpuTimes,
 };
-use crate::{blocking, lock::abort_if_poisoned};
+use crate::{blocking, lock::abort_if_poisoned, metrics::scrape::Scrape};
 
 /// The environment variable that disables pacing with the value `off`.
 const PACING_VARIABLE: &str = "DMQ_CPU_PACING";
@@ -144,14 +139,11 @@ impl CpuScheduler {
 }
 
 /// Reports the pacing of this process.
-#[derive(Debug)]
-pub(crate) struct CpuCollector;
-
-impl Collector for CpuCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let paced = CpuScheduler::of_process().map(|it| abort_if_poisoned(it.state.lock()).paced_time);
-        let help = "Time in which a user was slowed down because the cores were overloaded";
-        let family = encoder.encode_descriptor("dmq_cpu_paced_seconds", help, None, MetricType::Counter)?;
-        ConstCounter::new(paced.unwrap_or_default().as_secs_f64()).encode(family)
-    }
+pub(crate) fn write_metrics(scrape: &mut Scrape) {
+    let paced = CpuScheduler::of_process().map(|it| abort_if_poisoned(it.state.lock()).paced_time);
+    scrape.counter(
+        "dmq_cpu_paced_seconds",
+        "Time in which a user was slowed down because the cores were overloaded",
+        paced.unwrap_or_default().as_secs_f64(),
+    );
 }

@@ -7,7 +7,8 @@ use nix::sys::{
     time::TimeValLike as _,
 };
 
-use crate::metrics::TICKS_PER_SECOND;
+/// Clock ticks per second in `/proc/<pid>/stat`. Always 100 on Linux since 2.6.
+pub(crate) const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Counters of CPU time, in seconds.
 #[derive(Debug, Clone, Copy)]

@@ -9,6 +9,9 @@ use opentelemetry::{
 };
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 
+/// The header that contains a [`TraceContext`] (W3C Trace Context).
+pub const TRACEPARENT: &str = "traceparent";
+
 /// A span's ids, as carried in the `traceparent` header (W3C Trace Context).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
@@ -20,7 +23,7 @@ pub struct TraceContext {
 impl TraceContext {
     /// Parses the value of `traceparent`. As the standard requires, invalid values are ignored.
     pub fn parse(text: &str) -> Option<Self> {
-        let headers = HashMap::from([(super::TRACEPARENT.to_owned(), text.to_owned())]);
+        let headers = HashMap::from([(TRACEPARENT.to_owned(), text.to_owned())]);
         let context = TraceContextPropagator::new().extract(&headers);
         let parsed = context.has_active_span().then(|| Self::of(context.span().span_context()));
         // The library accepts a sign in front of an id.

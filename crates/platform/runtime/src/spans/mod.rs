@@ -26,14 +26,12 @@ use std::{
 
 use common::NodeName;
 
-pub use self::{context::TraceContext, span::Span};
+pub use self::{
+    context::{TRACEPARENT, TraceContext},
+    span::Span,
+};
 use self::{exporter::Exporter, options::SpanOptions, recorder::Recorder};
-use crate::{TaskKind, Tasks};
-
-pub(crate) use self::recorder::SpanMetrics;
-
-/// The header that contains a [`TraceContext`] (W3C Trace Context).
-pub const TRACEPARENT: &str = "traceparent";
+use crate::{TaskKind, Tasks, metrics::scrape::Scrape};
 
 /// This process's recorder. Unset if tracing is disabled.
 static RECORDER: OnceLock<Recorder> = OnceLock::new();
@@ -100,4 +98,12 @@ pub async fn within<F: Future>(context: Option<TraceContext>, work: F) -> F::Out
         Some(context) => CURRENT.scope(context, work).await,
         None => work.await,
     }
+}
+
+/// Reports the span counters, if tracing is enabled.
+pub(crate) fn write_metrics(scrape: &mut Scrape) {
+    let Some((exported, dropped)) = RECORDER.get().map(Recorder::counts) else { return };
+    let counts = [("exported", exported), ("dropped", dropped)];
+    let mut each = scrape.each(&counts, |(result, _)| vec![("result", (*result).to_owned())]);
+    each.counter("dmq_spans", "Spans for the OpenTelemetry collector, by result", |(_, count)| *count);
 }

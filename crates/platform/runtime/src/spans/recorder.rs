@@ -1,7 +1,6 @@
 //! [`Recorder`]: decides which requests have a span, and queues finished spans for the exporter.
 
 use std::{
-    fmt,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -17,14 +16,9 @@ use opentelemetry_sdk::{
     error::OTelSdkResult,
     trace::{self, Sampler, SdkTracer, SdkTracerProvider, SpanData, SpanProcessor},
 };
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter},
-};
 use tokio::sync::mpsc;
 
-use super::{RECORDER, Span, TraceContext};
+use super::{Span, TraceContext};
 
 /// The maximum number of spans queued for the exporter. A full queue uses about 5 MB.
 pub(super) const QUEUE_MAX: usize = 8_192;
@@ -118,23 +112,6 @@ impl SpanProcessor for SpanQueue {
     }
 
     fn shutdown_with_timeout(&self, _: Duration) -> OTelSdkResult {
-        Ok(())
-    }
-}
-
-/// Collects the span counters, if tracing is enabled.
-#[derive(Debug)]
-pub(crate) struct SpanMetrics;
-
-impl Collector for SpanMetrics {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Some(recorder) = RECORDER.get() else { return Ok(()) };
-        let (exported, dropped) = recorder.counts();
-        let help = "Spans for the OpenTelemetry collector, by result";
-        let mut spans = encoder.encode_descriptor("dmq_spans", help, None, MetricType::Counter)?;
-        for (result, count) in [("exported", exported), ("dropped", dropped)] {
-            ConstCounter::new(count).encode(spans.encode_family(&[("result", result)])?)?;
-        }
         Ok(())
     }
 }

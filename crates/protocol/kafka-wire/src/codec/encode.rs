@@ -204,7 +204,7 @@ impl Encoder {
     pub(crate) fn string(&mut self, text: Option<&str>, field: &'static str) -> Result<(), EncodeError> {
         let length = match text {
             None => -1,
-            Some(text) if text.len() > STRING_BYTES_MAX => return Err(self.error(field, TOO_LONG)),
+            Some(text) if text.len() > STRING_BYTES_MAX => return self.long_string(text, field),
             Some(text) => text.len() as i16,
         };
         if self.flexible {
@@ -214,6 +214,15 @@ impl Encoder {
         }
         self.bytes.extend_from_slice(text.unwrap_or_default().as_bytes());
         Ok(())
+    }
+
+    /// Cuts an error message, which can quote a name of the maximum length. Refuses other strings.
+    #[cold]
+    fn long_string(&mut self, text: &str, field: &'static str) -> Result<(), EncodeError> {
+        if field != "ErrorMessage" {
+            return Err(self.error(field, TOO_LONG));
+        }
+        self.string(text.get(..text.floor_char_boundary(STRING_BYTES_MAX)), field)
     }
 
     pub(crate) fn bytes(&mut self, bytes: Option<&[u8]>, field: &'static str) -> Result<(), EncodeError> {
@@ -253,3 +262,17 @@ impl Encoder {
 }
 
 const TOO_LONG: &str = "the value is longer than the protocol allows";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_error_messages_are_cut_to_the_maximum_length() {
+        let long = "\u{e9}".repeat(STRING_BYTES_MAX);
+        let mut encoder = Encoder::new(Vec::new(), "Test", 0, false);
+        assert!(encoder.write("Name", &long).is_err());
+        encoder.write("ErrorMessage", &long).unwrap();
+        assert_eq!(encoder.finish().0.len(), size_of::<i16>() + STRING_BYTES_MAX - 1);
+    }
+}

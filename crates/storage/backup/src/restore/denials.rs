@@ -72,7 +72,8 @@ pub(super) async fn plan(
         let original = &topic.original_name;
         let name = &topic.name;
         let mut denials = known.denials(original, name);
-        denials.extend(known.inherited_denial(original, name));
+        let source = TopicName::new(original).ok().filter(|_| original != name);
+        denials.extend(source.map(|source| AclBinding::inherited_denial(&source, name, Operation::All)));
         plan.warnings.extend(denials.iter().map(warning));
         plan.denials.extend(denials);
     }
@@ -107,14 +108,6 @@ impl KnownPermissions {
             }
         }
         (known.backup.len() >= expected_acls).then_some(known)
-    }
-
-    /// Returns the ACL that extends later DENY ACLs of `original` to its copy, if this cluster uses
-    /// ACLs.
-    fn inherited_denial(&self, original: &str, name: &str) -> Option<AclBinding> {
-        let source =
-            TopicName::new(original).ok().filter(|_| original != name && !self.current.is_empty())?;
-        Some(AclBinding::inherited_denial(&source, name, Operation::All))
     }
 
     /// Returns the DENY ACLs that topic `name` lacks if it gets the records of topic `original`.
@@ -200,9 +193,6 @@ mod tests {
         let expected =
             ["User:literal", "User:wildcard", "User:prefix", "Role:guests", "User:guest", "User:later"];
         assert_eq!(known.denials("orders", "copy"), BTreeSet::from(expected.map(|it| deny(it, "copy"))));
-        let inherited = AclBinding { operation: Operation::All, ..deny("DeniedOn:orders", "copy") };
-        assert_eq!(known.inherited_denial("orders", "copy"), Some(inherited));
-        assert_eq!(known.inherited_denial("orders", "orders"), None);
     }
 
     #[test]
@@ -215,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn dead_letters_get_the_denials_of_a_source_that_is_not_restored() {
+    fn a_topic_gets_the_denials_of_a_source_that_is_not_restored() {
         let backup = vec![deny("DeniedOn:pay", "dlq.g"), deny("User:eve", "pay")];
         let known = KnownPermissions { backup, ..KnownPermissions::default() };
         assert!(known.denials("dlq.g", "dlq.g").contains(&deny("User:eve", "dlq.g")));

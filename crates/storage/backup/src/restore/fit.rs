@@ -1,5 +1,4 @@
-//! Adapts a restore to a cluster that is smaller than the original one, has no object storage, or
-//! already has queues.
+//! Adapts a restore to a cluster that is smaller than the original one, or has no object storage.
 
 use common::{BrokerCapacity, BrokerId, BrokerStatus};
 use http_api::{BrokerInfo, TopicInfo};
@@ -10,11 +9,8 @@ use metadata_core::{
 };
 use settings::{Configs, TopicConfig, topic_config};
 
-use super::{
-    RestoreOptions,
-    plan::{PlannedTopic, RestorePlan},
-};
-use crate::{BackupError, controllers::Controllers, cut::is_internal_topic, manifest::Manifest};
+use super::{RestoreOptions, plan::RestorePlan, planned_topic::PlannedTopic};
+use crate::{BackupError, controllers::Controllers, is_internal_topic, manifest::Manifest};
 
 const MIN_INSYNC: &str = "min.insync.replicas";
 
@@ -35,15 +31,6 @@ pub(super) async fn plan(
             notes.push(format!("the backup is older than `retention.ms`, so its records expire; {advice}"));
         }
         plan.warnings.extend(notes.into_iter().map(|note| format!("topic `{}`: {note}", topic.name)));
-    }
-    for (name, target) in controllers.delay_queues().await? {
-        if plan.topics.iter().any(|topic| !topic.exists && topic.name == name) {
-            plan.conflicts.push(format!(
-                "queue `{name}` would deliver all records of the restored topic `{name}` to `{target}` \
-                 again; it still has the waiting ones, so create an empty topic, or use another name \
-                 with --as"
-            ));
-        }
     }
     // A user may be allowed to restore a topic, but not to list the deleted ones.
     let deleted = controllers.metadata.call(&api::deleted_topics()).await.unwrap_or_default();

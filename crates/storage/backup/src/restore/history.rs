@@ -9,8 +9,8 @@ use metadata_client::api;
 use metadata_core::Record;
 use object_storage::ObjectStorage;
 
-use super::{RestoreOptions, marks, options::BackupPart, plan::PlannedTopic};
-use crate::{BackupError, controllers::Controllers, cut::is_internal_topic, manifest::Manifest};
+use super::{RestoreOptions, marks, options::BackupPart, planned_topic::PlannedTopic};
+use crate::{BackupError, controllers::Controllers, is_internal_topic, manifest::Manifest};
 
 /// The parts that a restore skips.
 #[derive(Debug, Default)]
@@ -54,8 +54,8 @@ impl RestoreHistory {
         let mut skipped = BTreeSet::new();
         for part in BackupPart::ALL.into_iter().filter(|part| !options.revive.contains(part)) {
             if is_same_cluster
-                || marks::has_part(controllers, &origin, part).await?
-                || marks::has_part(controllers, &manifest.id, part).await?
+                || marks::has_part(controllers, &origin, part.name()).await?
+                || marks::has_part(controllers, &manifest.id, part.name()).await?
             {
                 skipped.insert(part);
             }
@@ -99,7 +99,7 @@ impl RestoreHistory {
 
     /// Records that a part is completely restored.
     pub(crate) async fn add(&self, controllers: &Controllers, part: BackupPart) -> Result<(), BackupError> {
-        marks::write_part(controllers, &self.origin, part).await
+        marks::write_part(controllers, &self.origin, part.name()).await
     }
 }
 

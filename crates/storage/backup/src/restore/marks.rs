@@ -7,27 +7,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{Offset, PartitionId, TopicId};
+use common::TopicId;
 use http_api::{
     TopicInfo,
-    kv::{KeyInfo, KeyQuery, KeysQuery, MIRROR_KEYS, PutKeyRequest},
+    kv::{KeyInfo, KeysQuery, MIRROR_KEYS, PutKeyRequest},
     query::Consistency,
 };
-use metadata_client::{MetadataClient, api};
+use metadata_client::{
+    api,
+    topic_origin::{TopicOrigin, origin_keys},
+};
 use metadata_core::kv::limits::RESTORE_KEYS;
 use serde::{Deserialize, Serialize};
 use serde_json::value::to_raw_value;
 use settings::topic_config::is_read_only;
 use uuid::Uuid;
 
-use super::{options::BackupPart, plan::PlannedTopic};
+use super::planned_topic::PlannedTopic;
 use crate::{BackupError, controllers::Controllers, manifest::Manifest};
 
 /// The origin of a topic that is being restored.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct RestoreMark {
-    pub(super) backup: String,
+pub struct RestoreMark {
+    pub backup: String,
     /// The name of the topic in the backup.
     pub(super) original_name: String,
     /// The id of the new topic. `None` while it is being created.
@@ -37,35 +40,8 @@ pub(super) struct RestoreMark {
     pub(super) is_complete: bool,
 }
 
-/// The origin of a topic whose records are completely restored. This mark is never removed.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct TopicOrigin {
-    pub(super) backup: String,
-    /// The id of the topic in the backup.
-    pub(super) original_id: Uuid,
-    /// The id of the topic in this cluster.
-    pub(super) topic_id: Uuid,
-    /// The end of the backup in each partition. A marker of the import has this offset.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) ends: Vec<(PartitionId, Offset)>,
-}
-
 /// An origin has the ends of at most this many partitions, so that it fits into a value.
 const ENDS_MAX: usize = 1_000;
-
-/// Returns the offset in each partition that the restore of a topic has used for a marker. The
-/// result is empty if the topic was not restored, or if its origin cannot be read.
-pub async fn find_markers(client: &MetadataClient, topic: &TopicInfo) -> BTreeMap<PartitionId, Offset> {
-    // A restore raises the leader epochs, which rules out most topics without a request.
-    if topic.partitions.first().is_none_or(|partition| partition.leader_epoch.0 == 0) {
-        return BTreeMap::new();
-    }
-    let key = format!("{}{}", origin_keys(), topic.topic_id.0);
-    let found = client.call(&api::kv::get(&key, &KeyQuery::default())).await.ok();
-    let origin = found.and_then(|found| serde_json::from_str::<TopicOrigin>(found.value.get()).ok());
-    origin.into_iter().flat_map(|origin| origin.ends).collect()
-}
 
 /// The fields of a mirrored topic's state that show whether the mirror still uses the topic.
 #[derive(Deserialize)]
@@ -76,19 +52,19 @@ struct MirrorState {
 
 /// The restores and mirrors that fill topics, or have filled them.
 #[derive(Debug, Default)]
-pub(super) struct TopicOwners {
+pub struct TopicOwners {
     /// The marks by topic name.
     pub(super) marks: BTreeMap<String, RestoreMark>,
     /// The origins of the restored topics, by their ids in this cluster.
-    pub(super) origins: BTreeMap<Uuid, TopicOrigin>,
+    pub origins: BTreeMap<Uuid, TopicOrigin>,
     /// The topics that mirrors copy to.
-    pub(super) mirrored: BTreeSet<String>,
+    pub mirrored: BTreeSet<String>,
     /// The topics that mirrors have copied to.
-    pub(super) promoted: BTreeSet<String>,
+    pub promoted: BTreeSet<String>,
 }
 
 impl TopicOwners {
-    pub(super) async fn read(controllers: &Controllers) -> Result<Self, BackupError> {
+    pub async fn read(controllers: &Controllers) -> Result<Self, BackupError> {
         let mut owners = Self { origins: read_origins(controllers).await?, ..Self::default() };
         for KeyInfo { key, value, .. } in list(controllers, RESTORE_KEYS.to_owned()).await? {
             if let (Some(name), Ok(mark)) =
@@ -111,7 +87,7 @@ impl TopicOwners {
     }
 
     /// Returns a topic's mark, if a restore created the topic and no mirror has taken it over.
-    pub(super) fn restoration(&self, topic: &TopicInfo) -> Option<&RestoreMark> {
+    pub fn restoration(&self, topic: &TopicInfo) -> Option<&RestoreMark> {
         let name = topic.topic_name.as_str();
         let mark = self.marks.get(name)?;
         let is_same = mark.topic_id.is_none_or(|id| id == topic.topic_id);
@@ -119,7 +95,7 @@ impl TopicOwners {
     }
 
     /// Whether `topic` is the topic with `original_id`, was restored from it, or is being restored.
-    pub(super) fn has_records_of(&self, topic: &TopicInfo, original_id: Uuid) -> bool {
+    pub fn has_records_of(&self, topic: &TopicInfo, original_id: Uuid) -> bool {
         topic.topic_id.0 == original_id
             || (self.restoration(topic).is_some() && is_read_only(&topic.configs))
             || self.origins.get(&topic.topic_id.0).is_some_and(|origin| origin.original_id == original_id)
@@ -179,9 +155,7 @@ pub(super) async fn write_origins(
 }
 
 /// Returns the origins of the restored topics, indexed by their ids in this cluster.
-pub(super) async fn read_origins(
-    controllers: &Controllers,
-) -> Result<BTreeMap<Uuid, TopicOrigin>, BackupError> {
+pub async fn read_origins(controllers: &Controllers) -> Result<BTreeMap<Uuid, TopicOrigin>, BackupError> {
     let mut origins = BTreeMap::new();
     for KeyInfo { key, value, .. } in list(controllers, origin_keys()).await? {
         let origin: TopicOrigin = serde_json::from_str(value.get()).map_err(|error| {
@@ -192,45 +166,19 @@ pub(super) async fn read_origins(
     Ok(origins)
 }
 
-fn origin_keys() -> String {
-    format!("{RESTORE_KEYS}origins/")
-}
-
 /// Records that a part of a backup from `origin` is restored. This mark is never removed.
-pub(super) async fn write_part(
-    controllers: &Controllers,
-    origin: &str,
-    part: BackupPart,
-) -> Result<(), BackupError> {
+pub async fn write_part(controllers: &Controllers, origin: &str, part: &str) -> Result<(), BackupError> {
     put(controllers, &part_key(origin, part), &true).await
 }
 
 /// Whether a part of a backup from `origin` has been restored.
-pub(super) async fn has_part(
-    controllers: &Controllers,
-    origin: &str,
-    part: BackupPart,
-) -> Result<bool, BackupError> {
+pub async fn has_part(controllers: &Controllers, origin: &str, part: &str) -> Result<bool, BackupError> {
     Ok(!list(controllers, part_key(origin, part)).await?.is_empty())
 }
 
-/// Records that the schemas of a backup are restored. This mark is never removed.
-pub(super) async fn write_schemas(controllers: &Controllers, backup: &str) -> Result<(), BackupError> {
-    put(controllers, &schemas_key(backup), &true).await
-}
-
-/// Whether the schemas of a backup have been restored.
-pub(super) async fn has_schemas(controllers: &Controllers, backup: &str) -> Result<bool, BackupError> {
-    Ok(!list(controllers, schemas_key(backup)).await?.is_empty())
-}
-
-fn schemas_key(backup: &str) -> String {
-    format!("{RESTORE_KEYS}{backup}/schemas")
-}
-
 /// Topic names contain no `/`, so this is never the mark of a topic.
-fn part_key(origin: &str, part: BackupPart) -> String {
-    format!("{RESTORE_KEYS}{origin}/{}", part.name())
+fn part_key(origin: &str, part: &str) -> String {
+    format!("{RESTORE_KEYS}{origin}/{part}")
 }
 
 async fn put(controllers: &Controllers, key: &str, value: &impl Serialize) -> Result<(), BackupError> {

@@ -99,7 +99,7 @@ impl<'a> MetadataTarget<'a> {
                 self.restored.skipped_metadata.push(format!("settings that apply only to broker {id}"));
             }
             Record::GroupConfigs { group_id, configs } if !self.groups.contains(&group_id) => {
-                // The user who restores the settings becomes the owner of the dead letters.
+                // The user who restores the settings becomes their owner.
                 let configs = settings::group_config::without_owner(&configs);
                 let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
                 let request = AlterGroupConfigsRequest { configs };

@@ -1,67 +1,47 @@
 //! Restores topics, group offsets and metadata.
 //!
-//! - [`plan`]: finds conflicts before the first write.
+//! - [`plan`], `planner`: find conflicts before the first write.
+//! - `state_import`: the steps at which features restore their state.
 //! - `fit`: adapts the plan to a cluster that differs from the original one.
 //! - `topic`: creates a read-only topic and imports its records.
 //! - `marks`: identifies the topics of unfinished restores, and the origin of restored topics.
 //! - [`history`]: finds the keys, permissions and settings that must not return.
-//! - `dead_letters`: finds dead letters that name an unrelated topic.
 //! - `reader`: reads the records from the objects.
-//! - `schemas`: imports the schemas, and raises the next ids.
 //! - `groups`: sets the committed offsets of groups.
-//! - `jobs`: lets restored queues resume reading their delay topics.
 //! - `metadata`: settings, users, ACLs and quotas.
 //! - `permissions`: restores users and ACLs in a safe order.
 //! - `denials`: finds the DENY ACLs of topics that are restored without the other ACLs.
 
-mod dead_letters;
 mod denials;
 mod fit;
 pub mod groups;
 pub mod history;
-mod jobs;
-mod marks;
+pub mod marks;
 mod metadata;
 mod options;
 mod permissions;
 pub mod plan;
-pub(crate) mod reader;
-mod schemas;
+mod planned_topic;
+mod planner;
+pub mod reader;
+pub(crate) mod state_import;
 mod topic;
 
-use common::topic_name::JOBS_TOPIC;
 use object_storage::ObjectStorage;
 use settings::topic_config::is_read_only;
 
-use self::{jobs::DelayTopics, plan::RestorePlan};
+use self::plan::RestorePlan;
 pub use self::{
-    marks::find_markers,
     options::{BackupPart, RestoreOptions},
+    planned_topic::PlannedTopic,
+    state_import::{AppendedRecords, Restore, RestoredBackup, StateImport},
 };
-use crate::{BackupError, BackupTask, cut::Source, import::wait_until_writable, keys, manifest::Manifest};
+use crate::{
+    BackupError, BackupTask, cut::Source, import::wait_until_writable, is_internal_topic, keys,
+    manifest::Manifest,
+};
 
 const FOREIGN_TARGET: &str = "backups can be restored only to a DistributedMQ cluster";
-
-/// The result of a restore.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct RestoredBackup {
-    /// The number of restored topics.
-    pub topics: usize,
-    /// The size of their records.
-    pub bytes: u64,
-    /// The number of keys restored to the key-value store.
-    pub keys: usize,
-    /// The number of schema versions that were added to the registry.
-    pub schemas: usize,
-    /// The groups whose offsets were set.
-    pub groups: Vec<String>,
-    /// The groups that have members and therefore keep their offsets.
-    pub skipped_groups: Vec<String>,
-    /// Parts of the metadata that were not restored, with the reasons.
-    pub skipped_metadata: Vec<String>,
-    /// Parts that were refused or could not be decrypted. They make the restoration incomplete.
-    pub failures: Vec<String>,
-}
 
 /// Restores a backup. `report` is called before each topic.
 ///
@@ -90,30 +70,31 @@ pub fn restore<'a>(
             metadata::restore(controllers, storage, manifest, options, &plan.history, &mut restored).await?;
             keys::restore(controllers, storage, manifest, options, &plan.history, &mut restored).await?;
         }
-        restored.schemas = Box::pin(schemas::restore(controllers, manifest, plan)).await?;
-        // Brokers compact no read-only topic while `__jobs` is read-only. It is created early only
-        // if necessary, because it cannot be deleted to restore another backup.
-        let created_early = match plan.topics.iter().find(|topic| topic.name == JOBS_TOPIC && !topic.exists) {
-            Some(jobs) if DelayTopics::any_compacted(storage, manifest, plan).await? => {
-                topic::create(controllers, &manifest.id, jobs).await?;
-                Some(&jobs.name)
-            }
-            _ => None,
-        };
+        let restore = Restore { cluster: &target.cluster, controllers, storage, manifest, options };
+        for import in &plan.imports {
+            import.before_topics(restore, &mut restored).await?;
+        }
+        for topic in plan.topics.iter().filter(|topic| plan.early_topics.contains(&topic.name)) {
+            topic::create(controllers, &manifest.id, topic).await?;
+        }
         for topic in &plan.topics {
             report(&topic.name);
             if topic.exists {
                 topic::override_configs(controllers, topic, &options.configs).await?;
-            } else if created_early != Some(&topic.name) {
+            } else if !plan.early_topics.contains(&topic.name) {
                 topic::create(controllers, &manifest.id, topic).await?;
             }
-            topic::import(controllers, storage, manifest, topic).await?;
+            topic::import(restore, &plan.imports, topic).await?;
             restored.topics += 1;
             restored.bytes = restored.bytes.saturating_add(topic.bytes);
         }
         marks::write_origins(controllers, manifest, &plan.topics).await?;
-        groups::restore(&target.cluster, controllers, storage, manifest, plan, options, &mut restored)
-            .await?;
+        groups::restore(restore, plan, &mut restored).await?;
+        for import in &plan.imports {
+            import.after_topics(restore, &plan.topics, &mut restored).await?;
+        }
+        restored.groups.sort();
+        restored.skipped_groups.sort();
         if options.read_only && options.topics.is_empty() {
             marks::complete(controllers, &plan.topics).await?;
         } else if options.read_only {
@@ -128,8 +109,8 @@ pub fn restore<'a>(
                 topic::make_writable(controllers, topic).await?;
             }
             for topic in &plan.topics {
-                // Do not wait for `__jobs`, since producers never write to it.
-                if !is_read_only(&topic.configs) && topic.name != JOBS_TOPIC {
+                // Producers never write to internal topics.
+                if !is_read_only(&topic.configs) && !is_internal_topic(&topic.name) {
                     wait_until_writable(controllers, &topic.name, topic.partitions.len()).await?;
                 }
             }

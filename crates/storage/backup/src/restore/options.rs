@@ -26,12 +26,8 @@ pub struct RestoreOptions {
     pub read_only: bool,
     /// Do not add DENY ACLs to topics that are restored without the metadata.
     pub without_acls: bool,
-    /// Leave the schema registry unchanged.
-    pub without_schemas: bool,
     /// The parts to restore even if the cluster has had them, and may have deleted some since.
     pub revive: Vec<BackupPart>,
-    /// Restore dead letters even if other topics have the names of their topics.
-    pub accepts_dead_letters: bool,
     /// The key that decrypts the metadata.
     pub key: Option<MetadataKey>,
     /// The current time, in Unix milliseconds.

@@ -16,7 +16,7 @@ const PART_ENTRIES: usize = 4;
 const WHOLE_BYTES: u64 = 4 << 20;
 
 /// Reads and verifies the batches in a sequence of objects, in order.
-pub(crate) struct BatchReader<'a> {
+pub struct BatchReader<'a> {
     storage: &'a ObjectStorage,
     objects: slice::Iter<'a, ObjectRef>,
     /// Records before this offset are skipped.
@@ -27,12 +27,12 @@ pub(crate) struct BatchReader<'a> {
 }
 
 impl<'a> BatchReader<'a> {
-    pub(crate) fn new(storage: &'a ObjectStorage, objects: &'a [ObjectRef], from: Offset) -> Self {
+    pub fn new(storage: &'a ObjectStorage, objects: &'a [ObjectRef], from: Offset) -> Self {
         Self { storage, objects: objects.iter(), from, current: None, ready: VecDeque::new() }
     }
 
     /// Returns the batches for the next request. The first ones can end before `from`.
-    pub(crate) async fn next(&mut self) -> Result<Option<ImportBatches>, BackupError> {
+    pub async fn next(&mut self) -> Result<Option<ImportBatches>, BackupError> {
         while self.ready.is_empty() {
             if let Some((object, footer, entry)) = self.current.take() {
                 let part = self.read_part(object, &footer, entry).await?;

@@ -1,7 +1,7 @@
 //! Restores a topic: creates it read-only, imports its records, and makes it writable at the end.
 
 use bytes::Bytes;
-use common::{LeaderEpoch, Offset, topic_name::JOBS_TOPIC};
+use common::{LeaderEpoch, Offset};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::join, stream};
 use http_api::{
     AlterTopicRequest, CreateTopicRequest,
@@ -12,13 +12,19 @@ use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
 use settings::{Configs, topic_config::READ_ONLY};
 
-use super::{jobs::DelayTopics, marks, plan::PlannedTopic, reader::BatchReader};
+use super::{
+    marks,
+    planned_topic::PlannedTopic,
+    reader::BatchReader,
+    state_import::{AppendedRecords, Restore, StateImport},
+};
 use crate::{
     BackupError,
     controllers::Controllers,
     copy::name_of,
-    import::ImportTarget,
-    manifest::{Manifest, ObjectRef, PartitionBackup},
+    import::{ImportBatches, ImportTarget},
+    is_internal_topic,
+    manifest::{ObjectRef, PartitionBackup},
 };
 
 /// The number of partitions that are restored concurrently. Each needs about 8 MiB. Followers fetch
@@ -31,31 +37,26 @@ const PROTECTION: &str = "deletion.protection";
 
 /// Imports all records, or resumes an interrupted import.
 pub(super) async fn import(
-    controllers: &Controllers,
-    storage: &ObjectStorage,
-    manifest: &Manifest,
+    restore: Restore<'_>,
+    features: &[Box<dyn StateImport>],
     topic: &PlannedTopic,
 ) -> Result<(), BackupError> {
+    let Restore { controllers, storage, .. } = restore;
     // Clients ignore a leader whose epoch is lower than one they have already seen.
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.objects);
     let leader_epoch =
         epochs.map(|object| object.leader_epoch).max().map_or(LeaderEpoch(0), LeaderEpoch::next);
     let request = RaiseLeaderEpochsRequest { topic_name: topic.name.clone(), leader_epoch };
     controllers.metadata.call(&api::raise_leader_epochs(&request)).await?;
-    let delay_topics =
-        if topic.name == JOBS_TOPIC { Some(DelayTopics::find(controllers, manifest).await?) } else { None };
+    let mut appended = AppendedRecords::new();
+    for feature in features.iter().filter(|_| !topic.is_complete) {
+        appended.extend(feature.appended_records(restore, topic).await?);
+    }
     let imports =
         stream::iter(topic.partitions.iter().filter(|_| !topic.is_complete)).map(async |partition| {
             let target = ImportTarget::new(controllers, &topic.name, partition.partition);
-            PartitionImport {
-                storage,
-                topic: &topic.name,
-                partition,
-                target,
-                delay_topics: delay_topics.as_ref(),
-            }
-            .run()
-            .await
+            let appended = appended.get(&partition.partition);
+            PartitionImport { storage, topic: &topic.name, partition, target, appended }.run().await
         });
     imports.buffer_unordered(CONCURRENT_IMPORTS).try_collect::<Vec<()>>().await?;
     if let Some(value) = topic.configs.get(PROTECTION) {
@@ -74,7 +75,8 @@ pub(super) async fn override_configs(
 ) -> Result<(), BackupError> {
     let is_overridden =
         |name: &String| overrides.contains_key(name) && name != PROTECTION && name != READ_ONLY;
-    let configs = topic.configs.iter().filter(|(name, _)| is_overridden(name) && topic.name != JOBS_TOPIC);
+    let configs =
+        topic.configs.iter().filter(|(name, _)| is_overridden(name) && !is_internal_topic(&topic.name));
     let configs = configs.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
     let request = AlterTopicRequest { configs, ..AlterTopicRequest::default() };
     if !request.configs.is_empty() {
@@ -131,8 +133,8 @@ struct PartitionImport<'a> {
     topic: &'a str,
     partition: &'a PartitionBackup,
     target: ImportTarget,
-    /// Set only for `__jobs`.
-    delay_topics: Option<&'a DelayTopics>,
+    /// The records that a feature adds to those of the backup.
+    appended: Option<&'a ImportBatches>,
 }
 
 /// Whether a partially restored log can be continued from `objects`. The batch that ends
@@ -154,16 +156,12 @@ impl PartitionImport<'_> {
             )));
         }
         let mut end = log.log_end;
-        let positions = match self.delay_topics {
-            Some(topics) => topics.position_records(self.storage, self.partition).await?,
-            None => None,
-        };
         loop {
             let mut expected = self.import_objects(end).await?;
-            if let Some(positions) = positions.as_ref().filter(|positions| positions.end > expected) {
+            if let Some(appended) = self.appended.filter(|appended| appended.end > expected) {
                 let query = ImportQuery { end: expected, ..ImportQuery::default() };
-                self.target.send(&query, &positions.records).await?;
-                expected = positions.end;
+                self.target.send(&query, &appended.records).await?;
+                expected = appended.end;
             }
             let finish = ImportQuery {
                 topic_id: None,

@@ -1,12 +1,15 @@
 //! Warns about data that no mirror copies: the key-value store, and topics that only this cluster
 //! has.
 
-use backup::{cut::is_internal_topic, is_internal_key};
+use backup::{is_internal_key, is_internal_topic};
 use http_api::kv::KeysQuery;
 use metadata_client::api;
 
-use super::{Check, CurrentTopics, Selection, queues::is_distributed_mq};
-use crate::{Mirror, MirrorError};
+use crate::{
+    Mirror, MirrorError,
+    check::{Check, is_distributed_mq},
+    selection::{CurrentTopics, Selection},
+};
 
 /// Warns at the promotion of the mirror's last topics. The Kafka protocol cannot read keys, so it
 /// is unknown whether the source has any.

@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use access::{Operation, Permission};
 use explain::text::count;
 
-use super::{Check, or_failure};
-use crate::{Mirror, permissions::MissingPermissions};
+use crate::{
+    Mirror,
+    check::{Check, or_failure},
+    permissions::MissingPermissions,
+};
 
 /// The maximum number of users listed in a check result.
 const USERS_MAX: usize = 20;

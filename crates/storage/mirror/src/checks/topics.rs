@@ -9,12 +9,13 @@ use kafka_client::{ErrorCode, IsolationLevel, OffsetSpec, TopicPartition, cluste
 use metadata_client::api;
 use settings::{TopicConfig, topic_config::is_read_only};
 
-use super::{Check, CurrentTopics, Selection, or_failure};
 use crate::{
     Mirror, MirrorError,
+    check::{Check, or_failure},
     definition::{MirroredTopic, REPLACED_TOPIC, matches_pattern},
     offsets,
     origin::check_epochs,
+    selection::{CurrentTopics, Selection},
     topic_settings::DesiredTopic,
 };
 

@@ -1,13 +1,12 @@
 //! The recent log lines of all processes, which each process keeps in memory. For consoles that
 //! cannot read the log files.
 
-use axum::http::{HeaderMap, Method};
 use common::BrokerStatus;
 use futures_util::future::join_all;
 use http_api::{
     Problem,
     logs::{LogLine, LogsQuery},
-    paths,
+    routes,
 };
 use itertools::Itertools as _;
 
@@ -16,7 +15,6 @@ use crate::{
     Console,
     login::Login,
     observer::Observed,
-    overview_api::observer,
     upstream::{READ_TIMEOUT, Upstream, UpstreamError},
 };
 
@@ -35,13 +33,12 @@ struct Process {
 /// Returns one process's [`Problem`] if none of them returns its lines.
 pub(super) async fn read(
     console: &Console,
-    request_headers: &HeaderMap,
+    login: &Login,
     query: &LogQuery,
     recent: &LogsQuery,
 ) -> Result<Logs, Problem> {
     let path = path_of(recent);
-    let login = console.sessions.login(&Method::GET, request_headers)?;
-    let observed = observer(console, request_headers)?.recent().await?;
+    let observed = console.observers.of(login)?.recent().await?;
     let all = processes(&observed);
     let is_selected = |name: &String| query.process.as_ref().is_none_or(|wanted| wanted == name);
     let selected: Vec<&Process> = all.iter().filter(|process| is_selected(&process.name)).collect();
@@ -50,7 +47,7 @@ pub(super) async fn read(
     let mut last_error = None;
     for some in selected.chunks(CONCURRENT_PROCESSES) {
         let requests =
-            some.iter().map(|process| read_process(&console.upstream, &login, process, &path, query));
+            some.iter().map(|process| read_process(&console.upstream, login, process, &path, query));
         for (process, lines) in some.iter().zip(join_all(requests).await) {
             match lines {
                 Ok(lines) => logs.add(lines),
@@ -85,7 +82,7 @@ fn path_of(recent: &LogsQuery) -> String {
     let level = level.as_str().unwrap_or("TRACE");
     let limit = recent.limit.map(|limit| format!("&limit={limit}")).unwrap_or_default();
     let to = recent.to.map(|to| format!("&to={to}")).unwrap_or_default();
-    format!("{}?level={level}{limit}{to}", paths::LOGS)
+    format!("{}?level={level}{limit}{to}", routes::GET_LOGS.path)
 }
 
 async fn read_process(

@@ -10,9 +10,9 @@ use std::{
 };
 
 use axum::http::StatusCode;
-use common::BrokerId;
+use common::{BrokerId, BrokerStatus};
 use futures_util::future::{join, join_all};
-use http_api::{Readiness, paths};
+use http_api::{ClusterImage, Readiness, routes};
 use metadata_client::survey;
 use runtime::{TaskKind, Tasks};
 use tokio::{
@@ -41,6 +41,12 @@ const INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// A broker with its base URL.
 pub(super) type BrokerUrl = (BrokerId, String);
+
+/// Returns the ONLINE brokers with their base URLs.
+pub(super) fn online_brokers(image: &ClusterImage) -> Vec<BrokerUrl> {
+    let online = image.brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
+    online.map(|broker| (broker.broker_id, broker.url())).collect()
+}
 
 /// The state of a broker.
 #[derive(Debug)]
@@ -174,7 +180,7 @@ impl Reader {
             return survey::readiness(&self.upstream.as_user(&self.login), url, READ_TIMEOUT).await;
         }
         // The broker would refuse the details, and write each refusal to the audit log.
-        let response = self.upstream.fetch(&self.login, url, paths::READYZ, None, READ_TIMEOUT).await;
+        let response = self.upstream.fetch(&self.login, url, routes::READYZ.path).await;
         response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
     }
 
@@ -183,8 +189,8 @@ impl Reader {
             return Err(NoCounters::NotRequested);
         }
         // Otherwise the broker measures the lag of groups, and waits for each leader that hangs.
-        let path = format!("{}?local=true", paths::METRICS);
-        let response = self.upstream.fetch(&self.login, url, &path, None, READ_TIMEOUT).await;
+        let path = format!("{}?local=true", routes::METRICS.path);
+        let response = self.upstream.fetch(&self.login, url, &path).await;
         let response = response.map_err(|_| NoCounters::Failed)?;
         match response.status {
             StatusCode::OK => Ok(Arc::new(BrokerCounters::parse(&String::from_utf8_lossy(&response.body)))),
@@ -243,7 +249,7 @@ mod tests {
         let upstream = Upstream::new(Vec::new(), None);
         let response = Reader { upstream, login: login("eve"), has_metrics: false }.read(&url).await;
         assert!(response.readiness.unwrap().ready);
-        assert_eq!(*requests.lock().unwrap(), [paths::READYZ]);
+        assert_eq!(*requests.lock().unwrap(), [routes::READYZ.path]);
     }
 
     #[tokio::test]
@@ -254,7 +260,7 @@ mod tests {
         let respond = move |request: Request| {
             let received = Arc::clone(&received);
             async move {
-                if request.uri().path() == paths::METRICS {
+                if request.uri().path() == routes::METRICS.path {
                     received.fetch_add(1, Ordering::Relaxed);
                 }
                 ""

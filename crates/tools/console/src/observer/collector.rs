@@ -3,17 +3,22 @@
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
 use axum::http::{HeaderValue, StatusCode};
-use common::{BrokerId, BrokerStatus, ClusterId};
+use common::{BrokerId, BrokerStatus, ClusterId, pool::Charge};
 use explain::{ClusterObservation, ObservedNode};
-use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, broker_configs::StartupSettings, paths};
-use metadata_client::survey::{NodeView, newest};
+use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, broker_configs::StartupSettings, routes};
+use metadata_client::{
+    HttpError,
+    survey::{NodeView, newest},
+};
 use runtime::{Tasks, clock};
 use settings::Configs;
 use tokio::time::Instant;
 
 use super::{
     Observed,
-    broker_reading::{BrokerReadings, BrokerResponse, BrokerUrl, INTERVAL_MIN, NoCounters, Reader},
+    broker_reading::{
+        BrokerReadings, BrokerResponse, BrokerUrl, INTERVAL_MIN, NoCounters, Reader, online_brokers,
+    },
     findings::{Findings, FindingsBasis},
     groups::ListedGroups,
     overview::{BrokerRow, GroupsSummary, NodeRow, Overview, total_throughput},
@@ -45,6 +50,10 @@ pub(super) struct Collector {
     image_refusal: Refusal,
     metrics_refusal: Refusal,
     image: Option<Arc<ClusterImage>>,
+    /// The memory of `image` and of its rows in `topics`.
+    _image_memory: Option<Charge>,
+    /// When the metadata last did not fit into memory. Each attempt is expensive for the node.
+    memory_refusal: Refusal,
     /// The `ETag` of `image`.
     image_tag: Option<HeaderValue>,
     topics: TopicTable,
@@ -64,7 +73,7 @@ pub(super) struct Collector {
     findings: Option<(FindingsBasis, Arc<Findings>)>,
 }
 
-/// When a request was last denied for lack of a permission.
+/// When a request was last denied for lack of a permission or of memory.
 #[derive(Debug, Clone, Copy, Default)]
 struct Refusal(Option<Instant>);
 
@@ -96,6 +105,8 @@ impl Collector {
             image_refusal: Refusal::default(),
             metrics_refusal: Refusal::default(),
             image: None,
+            _image_memory: None,
+            memory_refusal: Refusal::default(),
             image_tag: None,
             topics: TopicTable::default(),
             has_new_topics: false,
@@ -124,7 +135,12 @@ impl Collector {
         }
         let mut missing = Vec::new();
         let is_login_required = is_refused(&nodes, ErrorCode::NotAuthenticated);
-        if !is_login_required && let Err(error) = self.read_image(&nodes, reads_all).await {
+        if self.memory_refusal.is_recent() {
+            missing.push("cannot read topics and brokers: the console needs more memory".to_owned());
+        } else if !is_login_required && let Err(error) = self.read_image(&nodes, reads_all).await {
+            if matches!(error, UpstreamError::NoResponse(HttpError::BodyTooLarge { .. })) {
+                self.memory_refusal.begin();
+            }
             missing.push(format!("cannot read topics and brokers: {error}"));
         }
         let image = self.image.clone().unwrap_or_else(|| Arc::new(empty_image()));
@@ -203,6 +219,7 @@ impl Collector {
             throughput,
             broker_rates: self.broker_rates(),
             nodes: nodes.iter().map(|node| (node.id, node.url.clone())).collect(),
+            has_metadata: self.image.is_some(),
             image,
             readiness,
             findings: overview.findings,
@@ -228,7 +245,7 @@ impl Collector {
         }
         let Some(url) = explain::broker_for_settings(image).map(BrokerInfo::url) else { return };
         self.settings_read_at = Some(Instant::now());
-        let path = paths::STORAGE_SETTINGS;
+        let path = routes::STARTUP_SETTINGS.path;
         if let Ok(startup) = self.upstream.get::<StartupSettings>(&self.login, &url, path, READ_TIMEOUT).await
         {
             self.startup_settings = startup.configs;
@@ -255,24 +272,25 @@ impl Collector {
         };
         if self.image_refusal.is_recent() {
             if reads_all {
-                let image = self.read_visible_topics(&url).await?;
-                self.set_image(image);
+                let (image, memory) = self.read_visible_topics(&url).await?;
+                self.set_image(image, memory);
             }
             return Ok(());
         }
         let tag = self.image_tag.clone();
-        let read = self.upstream.get_changed::<ClusterImage>(&self.login, &url, paths::CLUSTER, tag).await;
+        let read =
+            self.upstream.get_changed::<ClusterImage>(&self.login, &url, routes::GET_CLUSTER.path, tag).await;
         match read {
             Ok(None) => {}
-            Ok(Some((image, tag))) => {
+            Ok(Some((image, memory, tag))) => {
                 self.upstream.set_brokers(&image.brokers);
-                self.set_image(image);
+                self.set_image(image, memory);
                 self.image_tag = tag;
             }
             Err(error) if error.code() == Some(ErrorCode::PermissionDenied) => {
                 self.image_refusal.begin();
-                let image = self.read_visible_topics(&url).await?;
-                self.set_image(image);
+                let (image, memory) = self.read_visible_topics(&url).await?;
+                self.set_image(image, memory);
             }
             Err(error) => return Err(error),
         }
@@ -280,19 +298,21 @@ impl Collector {
         Ok(())
     }
 
-    fn set_image(&mut self, image: ClusterImage) {
+    fn set_image(&mut self, image: ClusterImage, memory: Charge) {
+        self._image_memory = Some(memory);
         self.image = Some(Arc::new(image));
         self.has_new_topics = true;
     }
 
     /// Reads the topics that a user with few permissions may see.
-    async fn read_visible_topics(&self, url: &str) -> Result<ClusterImage, UpstreamError> {
+    async fn read_visible_topics(&self, url: &str) -> Result<(ClusterImage, Charge), UpstreamError> {
         let brokers: Vec<BrokerInfo> =
-            self.upstream.get(&self.login, url, paths::BROKERS, READ_TIMEOUT).await?;
-        let topics: Vec<TopicInfo> = self.upstream.get(&self.login, url, paths::TOPICS, READ_TIMEOUT).await?;
+            self.upstream.get(&self.login, url, routes::LIST_BROKERS.path, READ_TIMEOUT).await?;
+        let (topics, memory): (Vec<TopicInfo>, _) =
+            self.upstream.get_charged(&self.login, url, routes::LIST_TOPICS.path, READ_TIMEOUT).await?;
         self.upstream.set_brokers(&brokers);
         let total_partitions = topics.iter().map(|topic| topic.partitions.len()).sum();
-        Ok(ClusterImage { brokers, topics, total_partitions, ..empty_image() })
+        Ok((ClusterImage { brokers, topics, total_partitions, ..empty_image() }, memory))
     }
 
     /// Adds the last heartbeats of OFFLINE brokers. Only the controller knows them.
@@ -302,8 +322,12 @@ impl Collector {
         if image.brokers.iter().all(|broker| broker.status != BrokerStatus::Offline) {
             return;
         }
-        let brokers =
-            self.upstream.get::<Vec<BrokerInfo>>(&self.login, &controller.url, paths::BROKERS, READ_TIMEOUT);
+        let brokers = self.upstream.get::<Vec<BrokerInfo>>(
+            &self.login,
+            &controller.url,
+            routes::LIST_BROKERS.path,
+            READ_TIMEOUT,
+        );
         let Ok(mut brokers) = brokers.await else { return };
         for broker in brokers.iter_mut().filter(|broker| broker.status != BrokerStatus::Offline) {
             broker.last_heartbeat = None;
@@ -352,12 +376,6 @@ impl Collector {
         }
         has_changed
     }
-}
-
-/// Returns the ONLINE brokers with their base URLs.
-pub(super) fn online_brokers(image: &ClusterImage) -> Vec<BrokerUrl> {
-    let online = image.brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
-    online.map(|broker| (broker.broker_id, broker.url())).collect()
 }
 
 /// Whether the cluster refuses the user with this code. One node may not have the latest users and
@@ -409,7 +427,7 @@ mod tests {
 
     /// Like a broker next to one that hangs: it responds only if it needs no other broker.
     async fn respond(request: Request) -> &'static str {
-        if request.uri().path() == paths::METRICS && request.uri().query() != Some("local=true") {
+        if request.uri().path() == routes::METRICS.path && request.uri().query() != Some("local=true") {
             pending::<()>().await;
         }
         "dmq_log_size_bytes 7"
@@ -436,7 +454,8 @@ mod tests {
         let upstream = Upstream::new(Vec::new(), None);
         let shared = BrokerReadings::new(tasks.clone());
         let mut collector = Collector::new(upstream, Login::default(), shared, tasks.clone());
-        collector.set_image(image);
+        let memory = collector.upstream.memory().try_charge(0).unwrap();
+        collector.set_image(image, memory);
         collector
     }
 

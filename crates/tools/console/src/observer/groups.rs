@@ -6,16 +6,13 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    future::pending,
-    mem,
     ops::Deref,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
-use common::{BrokerId, topic_name::CONSUMER_OFFSETS_TOPIC};
+use common::{BrokerId, pool::Charge, topic_name::CONSUMER_OFFSETS_TOPIC};
 use explain::{ObservedGroups, groups::is_behind};
-use futures_util::future::{join, join_all};
 use http_api::groups::{GroupInfo, GroupListEntry, GroupsQuery};
 use metadata_client::{
     api,
@@ -23,9 +20,11 @@ use metadata_client::{
 };
 use runtime::clock;
 use serde::Serialize;
-use tokio::time::{Instant, sleep};
 
-use super::{Observed, Observer, broker_reading::BrokerUrl, collector::online_brokers};
+use super::{
+    Observed,
+    broker_reading::{BrokerUrl, online_brokers},
+};
 use crate::{
     login::Login,
     upstream::{Upstream, UpstreamError},
@@ -37,19 +36,6 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pages are shorter than usual, because each group comes with its topics.
 const FIRST_PAGE: GroupsQuery =
     GroupsQuery { lag: true, topics: true, local: true, limit: Some(5_000), after: None };
-
-/// The minimum interval between group listings.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-
-/// The interval as a multiple of the request duration. A listing is expensive because brokers query
-/// the leaders of all partitions.
-const PAUSE_FACTOR: u32 = 20;
-
-/// The maximum interval between group listings.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
-
-/// The interval while no page is open. These listings keep the lag history continuous.
-const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A group in a list. Cheap to clone.
 #[derive(Debug, Clone, Serialize)]
@@ -89,7 +75,7 @@ pub(super) struct ListedGroups {
 /// The brokers that can coordinate groups. After a change, all groups are listed again.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Coordinators {
-    online: Vec<BrokerUrl>,
+    pub(super) online: Vec<BrokerUrl>,
     /// The ONLINE brokers that do not respond.
     silent: BTreeSet<BrokerId>,
     /// The leaders of the partitions that store the groups, if the user may see them.
@@ -108,18 +94,20 @@ impl Coordinators {
 
 /// The groups of one broker.
 #[derive(Debug, Default)]
-struct BrokerGroups {
+pub(super) struct BrokerGroups {
     entries: Vec<Arc<GroupListEntry>>,
     /// The details of the groups that are furthest behind.
     behind: Vec<GroupInfo>,
     read_at_ms: u64,
     /// Why a later listing failed.
     error: Option<String>,
+    /// The memory of `entries`.
+    _memory: Vec<Charge>,
 }
 
 /// The last listing of each broker.
 #[derive(Debug, Default)]
-struct GroupLists {
+pub(super) struct GroupLists {
     by_broker: BTreeMap<BrokerId, BrokerGroups>,
     coordinators: Coordinators,
     /// The ONLINE brokers that have not listed their groups since `coordinators` changed.
@@ -127,7 +115,7 @@ struct GroupLists {
 }
 
 impl GroupLists {
-    fn set_coordinators(&mut self, coordinators: Coordinators) {
+    pub(super) fn set_coordinators(&mut self, coordinators: Coordinators) {
         self.awaited = coordinators.online.iter().map(|(id, _)| *id).collect();
         for (id, groups) in &mut self.by_broker {
             if !self.awaited.contains(id) {
@@ -139,7 +127,7 @@ impl GroupLists {
         self.coordinators = coordinators;
     }
 
-    fn set(&mut self, broker: BrokerId, listed: Result<BrokerGroups, String>) {
+    pub(super) fn set(&mut self, broker: BrokerId, listed: Result<BrokerGroups, String>) {
         match listed {
             Ok(groups) => {
                 self.by_broker.insert(broker, groups);
@@ -155,7 +143,7 @@ impl GroupLists {
     }
 
     /// Combines the lists. Outdated values are shown, but the rules of `explain` do not see them.
-    fn merge(&self) -> ListedGroups {
+    pub(super) fn merge(&self) -> ListedGroups {
         let mut lists: Vec<&BrokerGroups> = self.by_broker.values().collect();
         // A group that has moved is in two lists.
         lists.sort_by_key(|list| (list.error.is_some(), Reverse(list.read_at_ms)));
@@ -194,61 +182,32 @@ impl GroupLists {
     }
 }
 
-/// Lists the groups periodically until the observer ends.
-pub(super) async fn watch(observer: &Observer, upstream: &Upstream, login: &Login) {
-    let lists = Mutex::new(GroupLists::default());
-    let lock = || lists.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut changes = observer.coordinators();
-    loop {
-        let coordinators = changes.borrow_and_update().clone();
-        lock().set_coordinators(coordinators.clone());
-        observer.set_groups(lock().merge());
-        let brokers = coordinators.online.iter().map(|(id, url)| {
-            watch_broker(observer, upstream, login, url, move |listed| {
-                lock().set(*id, listed);
-                observer.set_groups(lock().merge());
-            })
-        });
-        tokio::select! {
-            _ = join(join_all(brokers), pending::<()>()) => {}
-            Ok(()) = changes.changed() => {}
-        }
-    }
-}
-
-/// Passes each listing of one broker to `publish`. Never returns.
-async fn watch_broker(
-    observer: &Observer,
+pub(super) async fn read(
     upstream: &Upstream,
     login: &Login,
     url: &str,
-    publish: impl Fn(Result<BrokerGroups, String>),
-) {
-    let mut last_duration = Duration::ZERO;
-    loop {
-        let started = Instant::now();
-        let listed = read(upstream, login, url).await;
-        // Before a refusal, the broker has only waited for its coordinators.
-        let is_refused = listed.as_ref().is_err_and(|error| error.code().is_some());
-        let duration = if is_refused { Duration::ZERO } else { started.elapsed() };
-        publish(listed.map_err(|error| error.to_string()));
-        // A single slow listing does not show that listings are expensive: the broker may have
-        // waited for a leader that hangs.
-        let cost = mem::replace(&mut last_duration, duration).min(duration);
-        sleep(cost.saturating_mul(PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
-        observer.wait_for_use(IDLE_INTERVAL).await;
-    }
-}
-
-async fn read(upstream: &Upstream, login: &Login, url: &str) -> Result<BrokerGroups, UpstreamError> {
+) -> Result<BrokerGroups, UpstreamError> {
     let read_at_ms = clock::unix_ms();
-    let listed = api::all_groups(FIRST_PAGE, |call| async move {
-        upstream.get::<Vec<GroupListEntry>>(login, url, &call.path, LIST_TIMEOUT).await
-    });
-    let mut all = listed.await?;
+    let mut all = Vec::new();
+    let mut memory = Vec::new();
+    let mut next = Some(FIRST_PAGE);
+    while let Some(query) = next {
+        let path = api::groups(&query).path;
+        let (page, charge) =
+            upstream.get_charged::<Vec<GroupListEntry>>(login, url, &path, LIST_TIMEOUT).await?;
+        next = query.next(&page);
+        all.extend(page);
+        memory.push(charge);
+    }
     let ObservedGroups { behind, .. } =
         survey::lagging_groups(&upstream.as_user(login), &[url.to_owned()], &mut all).await;
-    Ok(BrokerGroups { entries: all.into_iter().map(Arc::new).collect(), behind, read_at_ms, error: None })
+    Ok(BrokerGroups {
+        entries: all.into_iter().map(Arc::new).collect(),
+        behind,
+        read_at_ms,
+        error: None,
+        _memory: memory,
+    })
 }
 
 #[cfg(test)]
@@ -275,7 +234,7 @@ mod tests {
             entries: names.iter().map(|it| serde_json::from_value(group(it, json!(1))).unwrap()).collect(),
             behind: names.iter().map(|it| serde_json::from_value(group(it, json!([]))).unwrap()).collect(),
             read_at_ms,
-            error: None,
+            ..BrokerGroups::default()
         }
     }
 

@@ -16,6 +16,7 @@ mod broker_reading;
 mod collector;
 mod counters;
 mod findings;
+mod group_watch;
 mod groups;
 mod overview;
 mod quorum;
@@ -66,6 +67,8 @@ pub(crate) struct Observed {
     broker_rates: Vec<(String, f64)>,
     /// The ids of the metadata nodes, if they are known, and their base URLs.
     pub(crate) nodes: Vec<(Option<NodeId>, String)>,
+    /// Whether `image` was read from the cluster. Otherwise it is an empty placeholder.
+    has_metadata: bool,
     pub(crate) image: Arc<ClusterImage>,
     /// The readiness of the ONLINE brokers, or the error if the request failed.
     pub(crate) readiness: BTreeMap<BrokerId, Result<Readiness, String>>,

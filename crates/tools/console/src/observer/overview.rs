@@ -12,11 +12,8 @@ use super::{
     groups::GroupRow,
     samples::{BrokerRates, BrokerSamples},
     series::Throughput,
-    topics::TopicsSummary,
+    topics::{ROWS_MAX, TopicsSummary},
 };
-
-/// The number of topics and groups in the overview.
-pub(super) const ROWS_MAX: usize = 5;
 
 /// The state of the cluster at one moment.
 #[derive(Debug, Serialize)]

@@ -8,7 +8,7 @@ use std::{
 
 use common::NodeId;
 use futures_util::future::BoxFuture;
-use http_api::{paths, raft::RaftTerm};
+use http_api::{raft::RaftTerm, routes};
 use metadata_client::{
     HttpError, HttpResponse,
     survey::{self, NodeView, SurveyClient, newest},
@@ -57,7 +57,7 @@ impl SurveyClient for QuorumSurvey<'_> {
             if let Some(error) = self.reader.hung.lock().get(base_url) {
                 return Err(error.clone());
             }
-            let response = self.upstream.fetch(self.login, base_url, path, None, READ_TIMEOUT).await;
+            let response = self.upstream.fetch(self.login, base_url, path).await;
             if let Err(error @ HttpError::Timeout { .. }) = &response {
                 self.reader.hung.lock().insert(base_url.to_owned(), error.clone());
                 self.await_recovery(base_url.to_owned(), path.to_owned());
@@ -74,7 +74,7 @@ impl QuorumSurvey<'_> {
         let nodes = Arc::downgrade(&self.reader.hung.0);
         self.reader.tasks.spawn(TaskKind::Background, "console.await_node", move |_| async move {
             loop {
-                let response = upstream.fetch(&login, &url, &path, None, READ_TIMEOUT).await;
+                let response = upstream.fetch(&login, &url, &path).await;
                 // The task ends with the observer.
                 let Some(hung) = nodes.upgrade().map(HungNodes) else { return };
                 if !matches!(response, Err(HttpError::Timeout { .. })) {
@@ -127,7 +127,7 @@ impl LastElection {
             return;
         }
         self.requested_at = Some(Instant::now());
-        let path = format!("{}?limit=1", paths::RAFT_TERMS);
+        let path = format!("{}?limit=1", routes::GET_RAFT_TERMS.path);
         let terms = upstream.get::<Vec<RaftTerm>>(login, url, &path, READ_TIMEOUT).await;
         self.term = terms.unwrap_or_default().into_iter().next();
     }

@@ -10,22 +10,18 @@ use std::{
 
 use common::pool::{Owner, PoolUsage, Shares};
 use http_api::{ErrorCode, Problem};
-use runtime::{TaskKind, Tasks, connections::current_client};
+use runtime::{TaskKind, Tasks, connections::current_client, memory::MemoryShare};
 
-use super::{Observer, broker_reading::BrokerReadings, collector::Collector, groups};
-use crate::{login::Login, login_attempts::LoginAttempts, upstream::Upstream};
+use super::{Observer, broker_reading::BrokerReadings, collector::Collector, group_watch};
+use crate::{login::Login, upstream::Upstream};
 
-/// The maximum number of logins with an observer.
-const OBSERVERS_MAX: usize = 100;
-
-/// The size of an observer in metrics, in bytes. Its actual memory depends on the cluster.
+/// The memory of an observer, without the metadata, groups and trends that it charges separately.
 const OBSERVER_BYTES: usize = 1 << 20;
 
 /// The observers of all logins.
 #[derive(Debug)]
 pub(crate) struct Observers {
     upstream: Upstream,
-    login_attempts: Arc<LoginAttempts>,
     tasks: Tasks,
     shared_readings: BrokerReadings,
     running: Arc<Mutex<RunningObservers>>,
@@ -50,16 +46,9 @@ fn find_evictable(running: &RunningObservers, owner: &Owner) -> Option<Login> {
 }
 
 impl Observers {
-    pub(crate) fn new(upstream: Upstream, login_attempts: Arc<LoginAttempts>, tasks: Tasks) -> Self {
+    pub(crate) fn new(upstream: Upstream, tasks: Tasks) -> Self {
         let shared_readings = BrokerReadings::new(tasks.clone());
-        Self {
-            upstream,
-            login_attempts,
-            tasks,
-            shared_readings,
-            running: Arc::default(),
-            refusals: AtomicU64::new(0),
-        }
+        Self { upstream, tasks, shared_readings, running: Arc::default(), refusals: AtomicU64::new(0) }
     }
 
     /// Returns the observer of a login. Starts it if necessary. At the limit, evicts another one.
@@ -73,21 +62,23 @@ impl Observers {
             return Ok(Arc::clone(observer));
         }
         let (owner, _) = current_client();
-        if running.len() >= OBSERVERS_MAX {
+        let observers_max = MemoryShare::ConsoleLogins.count(OBSERVER_BYTES);
+        if running.len() >= observers_max {
             let (_, ended) = find_evictable(&running, &owner)
                 .and_then(|login| running.remove(&login))
                 .ok_or_else(|| {
                     self.refusals.fetch_add(1, Ordering::Relaxed);
-                    let detail = format!("the console already has the maximum of {OBSERVERS_MAX} users");
+                    let detail = format!("the console already has the maximum of {observers_max} users");
                     Problem::new(ErrorCode::Overloaded, detail)
                 })?;
             self.refusals.fetch_add(ended.is_watched().into(), Ordering::Relaxed);
             ended.end();
         }
-        let observer = Arc::new(Observer::new());
+        let upstream = self.upstream.charged_to(owner.clone());
+        let observer = Arc::new(Observer::new(upstream.memory().clone()));
         running.insert(login.clone(), (owner, Arc::clone(&observer)));
         drop(running);
-        self.start(login.clone(), Arc::clone(&observer));
+        self.start(upstream, login.clone(), Arc::clone(&observer));
         Ok(observer)
     }
 
@@ -99,7 +90,7 @@ impl Observers {
         }
         PoolUsage {
             refusals: self.refusals.load(Ordering::Relaxed),
-            ..shares.usage(OBSERVERS_MAX * OBSERVER_BYTES)
+            ..shares.usage(MemoryShare::ConsoleLogins.bytes())
         }
     }
 
@@ -111,17 +102,14 @@ impl Observers {
         }
     }
 
-    fn start(&self, login: Login, observer: Arc<Observer>) {
-        let upstream = self.upstream.clone();
+    fn start(&self, upstream: Upstream, login: Login, observer: Arc<Observer>) {
         let running = Arc::clone(&self.running);
-        let login_attempts = Arc::clone(&self.login_attempts);
         let collector =
             Collector::new(upstream.clone(), login.clone(), self.shared_readings.clone(), self.tasks.clone());
         self.tasks.spawn(TaskKind::Background, "console.observe", move |_| async move {
-            login_attempts.begin(&login).await;
             tokio::select! {
-                () = observer.run(collector, &login, &login_attempts) => {}
-                () = groups::watch(&observer, &upstream, &login) => {}
+                () = observer.run(collector, &login) => {}
+                () = group_watch::watch(&observer, &upstream, &login) => {}
             }
             let mut running = running.lock().unwrap_or_else(PoisonError::into_inner);
             // After a logout and a new login, the user has a different observer.
@@ -138,12 +126,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_user_replaces_one_without_an_open_page() {
-        let observers = Observers::new(Upstream::new(Vec::new(), None), Arc::default(), Tasks::new());
+        let observers = Observers::new(Upstream::new(Vec::new(), None), Tasks::new());
+        let observers_max = MemoryShare::ConsoleLogins.count(OBSERVER_BYTES);
         let login = |number: usize| Login::basic(&number.to_string(), "pencil").unwrap();
         let first = observers.of(&login(0)).unwrap();
         let pages: Vec<_> =
-            (0..OBSERVERS_MAX).map(|number| observers.of(&login(number)).unwrap().subscribe()).collect();
-        let refused = observers.of(&login(OBSERVERS_MAX)).unwrap_err();
+            (0..observers_max).map(|number| observers.of(&login(number)).unwrap().subscribe()).collect();
+        let refused = observers.of(&login(observers_max)).unwrap_err();
         assert_eq!(refused.code, ErrorCode::Overloaded);
         let other = "User:other".parse().unwrap();
         assert!(
@@ -151,10 +140,10 @@ mod tests {
             "another client gets room"
         );
         drop(pages);
-        for number in OBSERVERS_MAX..3 * OBSERVERS_MAX {
+        for number in observers_max..3 * observers_max {
             assert!(observers.of(&login(number)).is_ok(), "{number}");
         }
         assert!(!Arc::ptr_eq(&first, &observers.of(&login(0)).unwrap()), "it has ended");
-        assert_eq!(observers.running.lock().unwrap().len(), OBSERVERS_MAX);
+        assert_eq!(observers.running.lock().unwrap().len(), observers_max);
     }
 }

@@ -22,7 +22,7 @@ use super::{
     series::Series,
     trends::Trends,
 };
-use crate::{login::Login, login_attempts::LoginAttempts};
+use crate::{login::Login, read_memory::ReadMemory};
 
 /// The interval between observations while a page is open.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -58,28 +58,31 @@ pub(crate) struct Observer {
     used: Notify,
     /// Whether the user has logged out.
     has_ended: AtomicBool,
+    memory: ReadMemory,
 }
 
 impl Observer {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(memory: ReadMemory) -> Self {
         Self {
             latest: watch::Sender::new(None),
             groups: Mutex::default(),
             coordinators: watch::Sender::default(),
-            lags: Mutex::default(),
-            topic_rates: Mutex::default(),
-            broker_rates: Mutex::default(),
+            lags: Mutex::new(Trends::new(memory.clone())),
+            topic_rates: Mutex::new(Trends::new(memory.clone())),
+            broker_rates: Mutex::new(Trends::new(memory.clone())),
             series: Mutex::default(),
             used_at: Mutex::new(Instant::now()),
             used: Notify::new(),
             has_ended: AtomicBool::new(false),
+            memory,
         }
     }
 
     /// Observes the cluster until the login is refused or no longer used.
-    pub(super) async fn run(&self, mut collector: Collector, login: &Login, attempts: &LoginAttempts) {
+    pub(super) async fn run(&self, mut collector: Collector, login: &Login) {
         let mut is_urgent = false;
-        while login.is_anonymous() || self.is_watched() || self.unused_time() < UNUSED_TIME_MAX {
+        let unused_time_max = || if self.memory.is_scarce() { USE_TIME } else { UNUSED_TIME_MAX };
+        while login.is_anonymous() || self.is_watched() || self.unused_time() < unused_time_max() {
             let started = Instant::now();
             let groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let observed = collector.collect(&groups, is_urgent).await;
@@ -87,7 +90,6 @@ impl Observer {
                 return;
             }
             let is_refused = observed.is_login_required;
-            attempts.end(login, !is_refused);
             let coordinators = Coordinators::of(&observed);
             if *self.coordinators.borrow() != coordinators {
                 self.coordinators.send_replace(coordinators);
@@ -202,6 +204,16 @@ impl Observer {
                 "the console has not received the state of the cluster yet",
             )),
         }
+    }
+
+    /// Like [`recent`](Self::recent), for a list that would look empty without the metadata.
+    pub(crate) async fn recent_with_metadata(&self) -> Result<Arc<Observed>, Problem> {
+        let observed = self.recent().await?;
+        if !observed.has_metadata {
+            let detail = "the console could not read the metadata yet; the overview shows the reason";
+            return Err(Problem::new(ErrorCode::NotReady, detail));
+        }
+        Ok(observed)
     }
 
     /// Returns the throughput since this time in Unix milliseconds, up to one hour back.

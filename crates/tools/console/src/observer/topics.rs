@@ -11,9 +11,11 @@ use serde::Serialize;
 
 use super::{
     counters::logs_of,
-    overview::ROWS_MAX,
     samples::{BrokerRates, BrokerSamples},
 };
+
+/// The number of topics and groups in the overview.
+pub(super) const ROWS_MAX: usize = 5;
 
 /// All topics. A cluster can have 100,000 of them, so the list is updated incrementally.
 #[derive(Debug, Default)]
@@ -115,14 +117,14 @@ impl TopicTable {
 
 impl TopicRow {
     fn new(topic: &TopicInfo) -> Self {
-        let partitions = || topic.partitions.iter();
+        let summary = topic.summary();
         Self {
             topic_name: topic.topic_name.clone(),
             is_internal: topic.topic_name.is_internal(),
-            partitions: topic.partitions.len(),
+            partitions: summary.partitions,
             replication_factor: topic.current_replication_factor(),
-            under_replicated: partitions().filter(|it| it.isr.len() < it.settled_replicas()).count(),
-            offline: partitions().filter(|it| it.leader.is_none()).count(),
+            under_replicated: summary.under_replicated,
+            offline: summary.offline,
             is_partial: false,
             metrics: TopicMetrics::default(),
         }

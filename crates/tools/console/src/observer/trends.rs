@@ -5,7 +5,10 @@ use std::{
     iter,
 };
 
+use common::pool::Charge;
 use serde::Serialize;
+
+use crate::read_memory::ReadMemory;
 
 /// The time between two values, in milliseconds.
 const STEP_MS: u64 = 10_000;
@@ -13,8 +16,11 @@ const STEP_MS: u64 = 10_000;
 /// The number of values: one hour.
 const VALUES_MAX: usize = 360;
 
-/// The maximum number of names with a history. Each takes 3 KB.
+/// The maximum number of names with a history.
 const NAMES_MAX: usize = 1_000;
+
+/// The memory of the values of one name.
+const HISTORY_BYTES: usize = 4 << 10;
 
 /// The longest gap, in steps, that is interpolated. While no page is open, groups are listed only
 /// once per minute.
@@ -26,7 +32,8 @@ pub(super) struct Trends {
     /// The time of the last values in Unix milliseconds, divided by [`STEP_MS`].
     last: u64,
     /// `None` while a value is unknown.
-    by_name: BTreeMap<String, VecDeque<Option<f32>>>,
+    by_name: BTreeMap<String, (VecDeque<Option<f32>>, Charge)>,
+    memory: ReadMemory,
 }
 
 /// The response of `GET /api/v1/series` for a group, a topic or a broker.
@@ -43,6 +50,10 @@ pub(crate) struct Trend {
 }
 
 impl Trends {
+    pub(super) fn new(memory: ReadMemory) -> Self {
+        Self { last: 0, by_name: BTreeMap::new(), memory }
+    }
+
     /// Whether the step that contains `now_ms` has no values yet.
     pub(super) fn is_due(&self, now_ms: u64) -> bool {
         now_ms / STEP_MS != self.last
@@ -59,7 +70,7 @@ impl Trends {
             self.by_name.clear();
         }
         self.last = step;
-        for values in self.by_name.values_mut() {
+        for (values, _) in self.by_name.values_mut() {
             if gap == 0 {
                 values.pop_back();
             }
@@ -69,18 +80,22 @@ impl Trends {
         for (name, value) in current {
             #[expect(clippy::cast_possible_truncation, reason = "charts need only a few digits")]
             let value = value as f32;
-            if let Some(values) = self.by_name.get_mut(name) {
+            if let Some((values, _)) = self.by_name.get_mut(name) {
                 set_last(values, value, gap);
-            } else if value > 0.0 && self.by_name.len() < NAMES_MAX {
-                self.by_name.insert(name.to_owned(), VecDeque::from([Some(value)]));
+            } else if value > 0.0
+                && self.by_name.len() < NAMES_MAX
+                && !self.memory.is_scarce()
+                && let Some(charge) = self.memory.try_charge(HISTORY_BYTES + name.len())
+            {
+                self.by_name.insert(name.to_owned(), (VecDeque::from([Some(value)]), charge));
             }
         }
-        self.by_name.retain(|_, values| values.iter().flatten().any(|value| *value > 0.0));
+        self.by_name.retain(|_, (values, _)| values.iter().flatten().any(|value| *value > 0.0));
     }
 
     /// Returns the values for `name` since `from_ms`. Empty if it has no history.
     pub(super) fn since(&self, name: &str, from_ms: u64) -> Trend {
-        let Some(values) = self.by_name.get(name) else {
+        let Some((values, _)) = self.by_name.get(name) else {
             return Trend { from: from_ms, step: STEP_MS, values: Vec::new() };
         };
         let length = u64::try_from(values.len()).unwrap_or(u64::MAX);
@@ -143,5 +158,12 @@ mod tests {
         assert_eq!(trends.by_name.len(), 1, "deleted names are forgotten");
         trends.add(0, first(1));
         assert_eq!(trends.since("g0000", 0).values, [Some(7.0)], "after a change of the clock");
+    }
+
+    #[test]
+    fn histories_leave_memory_for_the_current_state() {
+        let mut trends = Trends::new(ReadMemory::new(4 * HISTORY_BYTES));
+        trends.add(10_000, ["a", "b", "c"].into_iter().map(|name| (name, 1.0)));
+        assert_eq!(trends.by_name.len(), 2);
     }
 }

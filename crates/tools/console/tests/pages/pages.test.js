@@ -10,7 +10,29 @@ const { render } = await import('../../assets/view.js');
 const { app, resource } = await import('../../assets/state.js');
 const { ApiError } = await import('../../assets/api.js');
 const { frame } = await import('../../assets/frame.js');
-const pages = Object.assign({}, ...await Promise.all(['overview', 'topics', 'topic', 'groups', 'group', 'brokers', 'quorum', 'timeline', 'past', 'earlier', 'drills', 'logs', 'connections', 'jobs', 'keys', 'report'].map(name => import(`../../assets/${name}.js`))));
+const pages = Object.assign(
+  {},
+  ...(await Promise.all(
+    [
+      'overview',
+      'topics',
+      'topic',
+      'groups',
+      'group',
+      'brokers',
+      'quorum',
+      'timeline',
+      'past',
+      'earlier',
+      'drills',
+      'logs',
+      'connections',
+      'jobs',
+      'keys',
+      'report',
+    ].map(name => import(`../../assets/${name}.js`)),
+  )),
+);
 
 /** The requests of the current test. */
 let requests = [];
@@ -43,7 +65,14 @@ const search = text => new URLSearchParams(text);
 
 test('the overview begins with an answer', async () => {
   const text = await show(pages.overviewPage());
-  for (const part of ['Healthy. One consumer group is behind.', 'worker-3 is stuck', 'leads 45 partitions', '17,468', 'Replicas of 134 partitions', '1 MB/s']) {
+  for (const part of [
+    'Healthy. One consumer group is behind.',
+    'worker-3 is stuck',
+    'leads 45 partitions',
+    '17,468',
+    'Replicas of 134 partitions',
+    '1 MB/s',
+  ]) {
     assert.ok(text.includes(part), `${part} is missing in ${text}`);
   }
   const links = [...root.elements()].map(element => element.getAttribute('href'));
@@ -66,11 +95,13 @@ test('partial totals say so, and old values show their age', async () => {
   Object.assign(groups.top[0], { isOutdated: true, measuredAt: overview.time - 45000 });
   throughput.isPartial = topics.top[0].isPartial = true;
   const text = await show(pages.overviewPage());
-  for (const part of ['The figures do not include broker 102.', 'no response', '72 s (45 s ago)', '≥ 104 GB']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  for (const part of ['The figures do not include broker 102.', 'no response', '72 s (45 s ago)', '≥ 104 GB'])
+    assert.ok(text.includes(part), `${part} is missing in ${text}`);
 });
 
 test('the retention combines three settings', () => {
-  const text = (policy, ms, size) => pages.retention({ 'cleanup.policy': policy, 'retention.ms': ms, 'retention.bytes': size });
+  const text = (policy, ms, size) =>
+    pages.retention({ 'cleanup.policy': policy, 'retention.ms': ms, 'retention.bytes': size });
   assert.equal(text('delete', '604800000', '-1'), '7 days');
   assert.equal(text('delete', '-1', '-1'), 'forever');
   assert.equal(text('compact', '1000', '5'), 'compacted');
@@ -79,16 +110,37 @@ test('the retention combines three settings', () => {
 });
 
 test('an empty cluster shows the first steps', async () => {
-  app.overview = { ...overview, problems: [], topics: { total: 0, partitions: 0, underReplicated: 0, offline: 0, top: [] } };
+  app.overview = {
+    ...overview,
+    problems: [],
+    topics: { total: 0, partitions: 0, underReplicated: 0, offline: 0, top: [] },
+  };
   const text = await show(pages.overviewPage());
-  assert.ok(text.includes('Your cluster is ready for its first record.') && text.includes('KafkaProducer(bootstrap_servers="localhost:10192"'), text);
+  assert.ok(
+    text.includes('Your cluster is ready for its first record.') &&
+      text.includes('KafkaProducer(bootstrap_servers="localhost:10192"'),
+    text,
+  );
 });
 
 test('a problem does not hide the first steps', async () => {
-  const problems = [{ kind: 'DISK_FULL', severity: 'ERROR', subject: 'broker 101', text: 'broker 101: the disk is almost full', next: ['df -h'] }];
-  app.overview = { ...overview, problems, topics: { total: 0, partitions: 0, underReplicated: 0, offline: 0, top: [] } };
+  const problems = [
+    {
+      kind: 'DISK_FULL',
+      severity: 'ERROR',
+      subject: 'broker 101',
+      text: 'broker 101: the disk is almost full',
+      next: ['df -h'],
+    },
+  ];
+  app.overview = {
+    ...overview,
+    problems,
+    topics: { total: 0, partitions: 0, underReplicated: 0, offline: 0, top: [] },
+  };
   const text = await show(pages.overviewPage());
-  for (const part of ['Broker 101: the disk is almost full.', 'Or use your own client', 'checkout-7 at 10.0.4.21']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  for (const part of ['Broker 101: the disk is almost full.', 'Or use your own client', 'checkout-7 at 10.0.4.21'])
+    assert.ok(text.includes(part), `${part} is missing in ${text}`);
 });
 
 test('records are text, never markup', async () => {
@@ -105,29 +157,56 @@ test('a link selects a record', async () => {
   // The record is known now, and its writer was requested.
   await new Promise(resolve => setTimeout(resolve));
   const text = await show(page);
-  for (const part of ['checkout-7 at 10.0.4.21, User:alice, librdkafka/2.6.0', 'Received by broker 101', 'Confirmed by follower 103+2.1 ms', 'Committed+4.2 ms', 'billinghas read it']) assert.ok(text.includes(part), text);
+  for (const part of [
+    'checkout-7 at 10.0.4.21, User:alice, librdkafka/2.6.0',
+    'Received by broker 101',
+    'Confirmed by follower 103+2.1 ms',
+    'Committed+4.2 ms',
+    'billinghas read it',
+  ])
+    assert.ok(text.includes(part), text);
   assert.ok(text.includes('orders-0, offset 7') && text.includes('source') && text.includes('Produce again…'), text);
 });
 
 test('the other parts of a topic are shown', async () => {
   assert.ok((await show(pages.topicPage('orders', search('tab=partitions')))).includes('not in sync: 103'));
   const producers = await show(pages.topicPage('orders', search('tab=producers')));
-  for (const part of ['checkout-7 at 10.0.4.21, librdkafka/2.6.0', 'Brokers without a response: 103']) assert.ok(producers.includes(part), producers);
-  assert.ok((await show(pages.topicPage('orders', search('tab=groups')))).includes('billing 72 s25'));
+  for (const part of ['checkout-7 at 10.0.4.21, librdkafka/2.6.0', 'Brokers without a response: 103'])
+    assert.ok(producers.includes(part), producers);
+  assert.ok((await show(pages.topicPage('orders', search('tab=groups')))).includes('billing72 s25'));
   assert.ok((await show(pages.topicPage('orders', search('tab=settings')))).includes('retention.ms'));
   assert.ok((await show(pages.topicPage('orders', search('tab=history')))).includes('retention.ms 7 d → 1 d'));
 });
 
 test('a group shows why it is behind', async () => {
   const text = await show(pages.groupPage('billing'));
-  for (const part of ['because member worker-3 is stuck.', 'It has not committed orders:1', 'worker-3 has sent no request since', 'Generation 14 with 2 members', 'Lag over time', 'Lag by partition', 'not assigned', '72 s', 'unknown']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  for (const part of [
+    'because member worker-3 is stuck.',
+    'It has not committed orders:1',
+    'worker-3 has sent no request since',
+    'Generation 14 with 2 members',
+    'Lag over time',
+    'Lag by partition',
+    'not assigned',
+    '72 s',
+    'unknown',
+  ])
+    assert.ok(text.includes(part), `${part} is missing in ${text}`);
   assert.ok(!text.includes('Skip this record'), 'a silent member is not stuck because of its record');
 });
 
 test('a streams group shows its tasks, or why it is not ready', async () => {
   for (const [name, parts] of [
     ['counts', ['Streams group, generation 3', 'Standby tasks', '5f0c1e7a/1', '0_0–1, 0_3']],
-    ['joins', ['its source topic refunds does not exist.', 'Create it, or correct', 'Missing source topics', 'dmq topic create refunds']],
+    [
+      'joins',
+      [
+        'its source topic refunds does not exist.',
+        'Create it, or correct',
+        'Missing source topics',
+        'dmq topic create refunds',
+      ],
+    ],
   ]) {
     const text = await show(pages.groupPage(name));
     for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
@@ -140,16 +219,95 @@ test('lists, brokers, quorum and timeline are shown', async () => {
     [pages.groupsPage(), ['1 group', 'billing', '72 s']],
     [pages.brokersPage(), ['2 of 3 brokers are online.', 'Do not stop broker 102.', 'OFFLINE', '46 GB of 270 GB']],
     [pages.brokerPage('102'), ['Do not stop broker 102 now.', 'log.retention.ms']],
-    [pages.quorumPage(search('')), ['Node 1 took over in 14.6 ms after node 2 failed.', '2 of 3 metadata nodes respond.', 'connection refused', 'Election of node 1 in term 8', 'no changes for 14.6 ms', 'the port refuses connections']],
-    [pages.drillsPage(), ['kill-partition-leader passed.', '1,200 writes acknowledged. No guarantee was violated.', 'No acknowledged write is lost kept', 'writes continue31 ms', 'Run…', 'killed broker-102', 'Longest wait', '33 ms']],
-    [pages.pastPage(search('version=48100')), ['1 of 2 brokers were online and 1 partition had no leader.', 'orders1 partition without a leader; 1 partition, now 2', 'One change earlier', 'version 48,100', 'Controller 2 failed, node 1 took over']],
-    [pages.connectionsPage(), ['3 clients connected.', '2 × unknown software', '1 × librdkafka/2.6.0', 'checkout-7 at 10.0.4.21']],
-    [pages.jobsPage(), ['2 dead jobs in 2 queues.', 'mail 3020 7']],
-    [pages.queuePage('mail', search('state=dead')), ['mail has 3 waiting jobs.', '7 done and 2 failed in the last minute.', 'Dead2', 'j1no disk space10 of 10', '{"to":"bob"}', 'Run again…']],
-    [pages.keysPage(), ['3 keys', 'Revision 48,200.', '2 kB of at most 256 MB, and 1 session', 'visits41', 'Add…', 'app/db', '{"host":"db1"}', 'until its session ends']],
-    [pages.reportPage(), ['Records written per second244', 'Produce latency, p994 ms4 ms4 ms', 'The controller changed once, which delayed metadata changes by up to 14.6 ms.', 'In the period before, 0 brokers went offline', 'Changes by people', 'Settings of orders changed', 'Brokers that were OFFLINE']],
-    [pages.logsPage(search('')), ['broker-101', 'WARN', 'broker: slow disk', 'Processes without a response: broker-102']],
-    [pages.timelinePage(), ['Broker 103 is OFFLINE', 'Broker 103 fell out of sync in partition orders:0', 'Controller 2 failed, node 1 took over', 'Group billing rebalanced', 'User:alice at 10.0.4.17']],
+    [
+      pages.quorumPage(search('')),
+      [
+        'Node 1 took over in 14.6 ms after node 2 failed.',
+        '2 of 3 metadata nodes respond.',
+        'connection refused',
+        'Election of node 1 in term 8',
+        'no changes for 14.6 ms',
+        'the port refuses connections',
+      ],
+    ],
+    [
+      pages.drillsPage(),
+      [
+        'kill-partition-leader passed.',
+        '1,200 writes acknowledged. No guarantee was violated.',
+        'No acknowledged write is lostkept',
+        'writes continue31 ms',
+        'Run…',
+        'killed broker-102',
+        'Longest wait',
+        '33 ms',
+      ],
+    ],
+    [
+      pages.pastPage(search('version=48100')),
+      [
+        '1 of 2 brokers were online and 1 partition had no leader.',
+        'orders1 partition without a leader; 1 partition, now 2',
+        'One change earlier',
+        'version 48,100',
+        'Controller 2 failed, node 1 took over',
+      ],
+    ],
+    [
+      pages.connectionsPage(),
+      ['3 clients connected.', '2 × unknown software', '1 × librdkafka/2.6.0', 'checkout-7 at 10.0.4.21'],
+    ],
+    [pages.jobsPage(), ['2 dead jobs in 2 queues.', 'mail30207']],
+    [
+      pages.queuePage('mail', search('state=dead')),
+      [
+        'mail has 3 waiting jobs.',
+        '7 done and 2 failed in the last minute.',
+        'Dead2',
+        'j1no disk space10 of 10',
+        '{"to":"bob"}',
+        'Run again…',
+      ],
+    ],
+    [
+      pages.keysPage(),
+      [
+        '3 keys',
+        'Revision 48,200.',
+        '2 kB of at most 256 MB, and 1 session',
+        'visits41',
+        'Add…',
+        'app/db',
+        '{"host":"db1"}',
+        'until its session ends',
+      ],
+    ],
+    [
+      pages.reportPage(),
+      [
+        'Records written per second244',
+        'Produce latency, p994 ms4 ms4 ms',
+        'The controller changed once, which delayed metadata changes by up to 14.6 ms.',
+        'In the period before, 0 brokers went offline',
+        'Changes by people',
+        'Settings of orders changed',
+        'Brokers that were OFFLINE',
+      ],
+    ],
+    [
+      pages.logsPage(search('')),
+      ['broker-101', 'WARN', 'broker: slow disk', 'Processes without a response: broker-102'],
+    ],
+    [
+      pages.timelinePage(),
+      [
+        'Broker 103 is OFFLINE',
+        'Broker 103 fell out of sync in partition orders:0',
+        'Controller 2 failed, node 1 took over',
+        'Group billing rebalanced',
+        'User:alice at 10.0.4.17',
+      ],
+    ],
   ]) {
     const text = await show(page);
     for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
@@ -160,7 +318,11 @@ test('topics, groups and brokers are shown at an earlier time, which links keep'
   const at = overview.time - 1000;
   for (const [section, name, parts] of [
     ['topics', undefined, [', 1 partition had no leader.', 'orders']],
-    ['topics', 'orders', ['orders had 1 partition, and 1 partition had no leader.', 'used the settings of the brokers']],
+    [
+      'topics',
+      'orders',
+      ['orders had 1 partition, and 1 partition had no leader.', 'used the settings of the brokers'],
+    ],
     ['topics', 'later', ['there was no topic later.']],
     ['brokers', undefined, ['1 of 2 brokers were online.']],
     ['brokers', '102', ['broker 102 was OFFLINE.']],
@@ -171,38 +333,69 @@ test('topics, groups and brokers are shown at an earlier time, which links keep'
     for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
   }
   const links = [...root.elements()].map(element => element.getAttribute('href'));
-  for (const link of [`/topics?at=${at}`, `/logs?until=${at}`, '/groups/billing']) assert.ok(links.includes(link), link);
-  assert.ok((await show(pages.earlierPage('groups', 'billing', at + 600_000))).includes('the lag of billing was not recorded.'));
+  for (const link of [`/topics?at=${at}`, `/logs?until=${at}`, '/groups/billing'])
+    assert.ok(links.includes(link), link);
+  assert.ok(
+    (await show(pages.earlierPage('groups', 'billing', at + 600_000))).includes('the lag of billing was not recorded.'),
+  );
 });
 
 test('a drill is one row of the timeline, and not its headline', async () => {
   app.overview.problems[0].value = 72000;
   const text = await show(pages.timelinePage());
-  for (const part of ['Drill kill-broker passed', '−retention.ms 7 d+retention.ms 1 d', 'because member worker-3 is stuck']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  for (const part of [
+    'Drill kill-broker passed',
+    '−retention.ms 7 d+retention.ms 1 d',
+    'because member worker-3 is stuck',
+  ])
+    assert.ok(text.includes(part), `${part} is missing in ${text}`);
   assert.ok(!text.includes('Broker 102 is OFFLINE') && !/Last event at [^.]*Drill/.test(text), text);
 });
 
 test('a report covers the period in its address', async () => {
   const period = (from, to) => show(pages.reportPage(search(`from=${overview.time - from}&to=${overview.time - to}`)));
   const outage = await period(2500, 1500);
-  assert.ok(outage.includes('1 broker went offline, but') && outage.includes('0.5 s') && !outage.includes('Changes by people'), outage);
+  assert.ok(
+    outage.includes('1 broker went offline, but') && outage.includes('0.5 s') && !outage.includes('Changes by people'),
+    outage,
+  );
   const earlier = await period(7200e3, 3700e3);
-  assert.ok(earlier.includes('All brokers were online') && earlier.includes('The controller did not change') && !earlier.includes('Throughput'), earlier);
+  assert.ok(
+    earlier.includes('All brokers were online') &&
+      earlier.includes('The controller did not change') &&
+      !earlier.includes('Throughput'),
+    earlier,
+  );
 });
 
 test('a running drill shows the outage so far', async t => {
   const [, { runs }] = responses.find(([path]) => path === '/api/v1/drills');
-  const failover = { fromMs: -50, toMs: 900, partitions: [{ partition: 0, isAffected: true, longestMs: 2, records: [[-20, -18]] }] };
-  runs.unshift({ id: 3, drill: 'pause-partition-leader', times: 1, startedAt: overview.time, messages: [], outage: { outageMs: 400, isOver: false, failover } });
+  const failover = {
+    fromMs: -50,
+    toMs: 900,
+    partitions: [{ partition: 0, isAffected: true, longestMs: 2, records: [[-20, -18]] }],
+  };
+  runs.unshift({
+    id: 3,
+    drill: 'pause-partition-leader',
+    times: 1,
+    startedAt: overview.time,
+    messages: [],
+    outage: { outageMs: 400, isOver: false, failover },
+  });
   t.after(() => runs.shift());
   const text = await show(pages.drillsPage());
-  for (const part of ['Producers have been waiting for 0.4 s.', 'Stop drill', 'Longest wait0 0.4 s']) assert.ok(text.includes(part), `${part} is missing in ${text}`);
+  for (const part of ['Producers have been waiting for 0.4 s.', 'Stop drill', 'Longest wait0 0.4 s'])
+    assert.ok(text.includes(part), `${part} is missing in ${text}`);
 });
 
 test('a redrive begins with a dry run', async () => {
   const action = pages.redrive('mail');
   const effect = await action.preview({ error: 'disk' });
-  assert.deepEqual(requests.map(it => [it.url, JSON.parse(it.body)]), [['/api/v1/queues/mail/redrive', { errorContains: 'disk', dryRun: true }]]);
+  assert.deepEqual(
+    requests.map(it => [it.url, JSON.parse(it.body)]),
+    [['/api/v1/queues/mail/redrive', { errorContains: 'disk', dryRun: true }]],
+  );
   render(effect, root);
   assert.equal(textOf(root), '2 dead jobs will run again: j1, j2.');
   assert.equal(action.command({ error: 'disk' }).dmq, 'dmq job redrive mail --error disk --execute');
@@ -212,12 +405,21 @@ test('a redrive begins with a dry run', async () => {
 
 test('a user without a permission sees no false alarm, and does not fill the audit log', async () => {
   app.session.user = 'eve';
-  app.overview = { ...overview, answer: null, quorumSummary: null, problems: [], nodes: [{ url: 'http://localhost:9091', error: 'denied' }] };
+  app.overview = {
+    ...overview,
+    answer: null,
+    quorumSummary: null,
+    problems: [],
+    nodes: [{ url: 'http://localhost:9091', error: 'denied' }],
+  };
   const text = await show(pages.overviewPage());
   assert.ok(!text.includes('does not work') && text.includes('curl -u eve -s '), text);
   assert.ok((await show(pages.quorumPage(search('')))).includes('dmq allow eve monitor'));
   let attempts = 0;
-  const denied = resource(async () => { attempts++; throw new ApiError('denied', 'PERMISSION_DENIED', 403); });
+  const denied = resource(async () => {
+    attempts++;
+    throw new ApiError('denied', 'PERMISSION_DENIED', 403);
+  });
   await denied.refresh();
   await denied.refresh();
   assert.equal(attempts, 1);
@@ -226,18 +428,31 @@ test('a user without a permission sees no false alarm, and does not fill the aud
 test('a link cannot add words to the command of a page', () => {
   const name = '1;id;#';
   const parameters = ['partition', 'offset', 'from', 'state', 'prefix', 'filter', 'version', 'until', 'period'];
-  const searches = [...parameters, 'partition offset'].map(keys => new URLSearchParams(keys.split(' ').map(key => [key, name])));
+  const searches = [...parameters, 'partition offset'].map(
+    keys => new URLSearchParams(keys.split(' ').map(key => [key, name])),
+  );
   const opened = searches.flatMap(it => [
-    pages.topicPage(name, it), pages.queuePage(name, it), pages.keysPage(it), pages.logsPage(it), pages.reportPage(it), pages.timelinePage(it),
+    pages.topicPage(name, it),
+    pages.queuePage(name, it),
+    pages.keysPage(it),
+    pages.logsPage(it),
+    pages.reportPage(it),
+    pages.timelinePage(it),
   ]);
   for (const page of [...opened, pages.brokerPage(name), pages.groupPage(name)]) {
-    for (const command of Object.values(page.command())) assert.doesNotMatch(command.replace(/'[^']*'/g, ''), /;/, command);
+    for (const command of Object.values(page.command()))
+      assert.doesNotMatch(command.replace(/'[^']*'/g, ''), /;/, command);
     page.close?.();
   }
 });
 
 test('a page without responses names the problem', async () => {
-  assert.ok((await show(pages.topicPage('missing', search('')))).includes('there is nothing at /api/v1/metadata/topics/missing'));
+  assert.ok(
+    (await show(pages.topicPage('missing', search('')))).includes(
+      'there is nothing at /api/v1/metadata/topics/missing',
+    ),
+  );
   app.overview = null;
-  for (const page of [pages.overviewPage(), pages.brokersPage(), pages.brokerPage('1'), pages.quorumPage(search(''))]) await show(page);
+  for (const page of [pages.overviewPage(), pages.brokersPage(), pages.brokerPage('1'), pages.quorumPage(search(''))])
+    await show(page);
 });

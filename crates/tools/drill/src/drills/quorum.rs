@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use common::NodeId;
-use http_api::paths;
+use http_api::routes;
 use local_cluster::{Leadership, wait_for};
 use metadata_client::{HttpRequest, HttpResponse, api};
 
@@ -100,11 +100,12 @@ async fn check_survivor(run: &mut DrillRun<'_>, leader: &Leadership) -> Result<(
     check_failed_write(run, &second);
     let read = observer.call(leader.id, &api::topics()).await;
     run.check("reads continue without a quorum", read.is_ok(), || format!("{read:?}"));
-    let url = format!("{}{}?consistency=linearizable", leader.url, paths::TOPICS);
+    let url = format!("{}{}?consistency=linearizable", leader.url, routes::LIST_TOPICS.path);
     let reply = observer.http().send(HttpRequest::get(url).timeout(run.cluster.timeouts().refusal)).await;
     let is_refused = reply.as_ref().is_ok_and(|reply| reply.status.as_u16() == 503);
     run.check("linearizable reads are refused with 503", is_refused, || format!("{reply:?}"));
-    let ready = observer.http().send(HttpRequest::get(format!("{}{}", leader.url, paths::READYZ))).await;
+    let ready =
+        observer.http().send(HttpRequest::get(format!("{}{}", leader.url, routes::READYZ.path))).await;
     let is_unready = ready.as_ref().is_ok_and(|reply| reply.status.as_u16() == 503);
     run.check("readyz returns 503", is_unready, || format!("{ready:?}"));
     Ok(())

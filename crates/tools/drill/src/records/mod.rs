@@ -14,4 +14,5 @@ pub mod history;
 mod history_file;
 pub mod reader;
 mod rest_writer;
+pub mod state;
 pub mod workload;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     history::{ConsumedRecord, RecordId, StoredRecord},
-    workload::WorkloadState,
+    state::WorkloadState,
 };
 use crate::{error::DrillError, progress, topics::log_ends};
 

@@ -4,8 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use common::{Offset, PartitionId};
-use http::Method;
-use http_api::{Problem, Retry, paths, records::RecordOutcome};
+use http_api::{Problem, Retry, records::RecordOutcome, routes};
 use metadata_client::{Call, CallError, HttpClient};
 use serde_json::json;
 use tokio::time::Instant;
@@ -13,7 +12,7 @@ use tokio::time::Instant;
 use super::{
     history::{RecordId, SendOutcome, SentRecord},
     reader,
-    workload::WorkloadState,
+    state::WorkloadState,
 };
 use crate::client::DELIVERY_TIMEOUT;
 
@@ -63,7 +62,7 @@ impl RestWriter {
         let value = reader::encode(id, begun.duration_since(self.state.started));
         let body = json!({"records": [{"value": value, "partition": partition}]});
         let call: Call<Vec<RecordOutcome>> =
-            Call::write(Method::POST, paths::records(&self.state.topic)).json(&body).timeout(ATTEMPT_TIMEOUT);
+            Call::to(&routes::PRODUCE, &[&self.state.topic]).json(&body).timeout(ATTEMPT_TIMEOUT);
         let mut may_be_written = false;
         let first = usize::try_from(number).unwrap_or_default() % self.brokers.len().max(1);
         for broker in self.brokers.iter().cycle().skip(first) {

@@ -8,16 +8,13 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use common::{Offset, PartitionId};
 use futures_util::FutureExt as _;
-use kafka_client::{Address, Cluster, Delivery, NewRecord, Producer, ProducerOptions};
+use kafka_client::{Address, Delivery, NewRecord, Producer, ProducerOptions};
 use runtime::clock;
 use serde_json::json;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
@@ -29,12 +26,9 @@ use super::{
     },
     reader,
     rest_writer::RestWriter,
+    state::WorkloadState,
 };
-use crate::{
-    client::{self, DELIVERY_TIMEOUT},
-    error::DrillError,
-    progress,
-};
+use crate::{client::DELIVERY_TIMEOUT, error::DrillError, progress};
 
 /// The rate and concurrency at which records are written.
 #[derive(Debug, Clone, Copy)]
@@ -74,56 +68,12 @@ pub struct RecordWorkload {
     outage: JoinSet<()>,
 }
 
-/// State that the writers and the reader share.
-pub struct WorkloadState {
-    pub topic: String,
-    pub partitions: Vec<PartitionId>,
-    /// Pause between two rounds of a writer.
-    pub pause: Duration,
-    bootstrap: Vec<Address>,
-    stop: AtomicBool,
-    history: Mutex<RecordHistory>,
-    /// The reference time for the timestamps in record values.
-    pub started: Instant,
-    /// Changes whenever a record is acknowledged or read.
-    progress: watch::Sender<u64>,
-}
-
-impl WorkloadState {
-    pub fn history(&self) -> MutexGuard<'_, RecordHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether the writers must stop.
-    pub fn is_stopped(&self) -> bool {
-        self.stop.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn notify_progress(&self) {
-        self.progress.send_modify(|count| *count += 1);
-    }
-
-    /// Creates a client with its own connections.
-    pub fn connect(&self) -> Cluster {
-        client::connect(&self.bootstrap)
-    }
-}
-
 impl RecordWorkload {
     /// Starts the clients on a topic with `partitions` partitions. No other client may write to it.
     pub fn start(bootstrap: Vec<Address>, topic: String, partitions: usize, load: RecordLoad) -> Self {
         let (sender, progress) = watch::channel(0);
         let ids = (0..i32::try_from(partitions).unwrap_or(i32::MAX)).map(PartitionId);
-        let state = Arc::new(WorkloadState {
-            topic,
-            partitions: ids.collect(),
-            pause: load.pause,
-            bootstrap,
-            stop: AtomicBool::new(false),
-            history: Mutex::default(),
-            started: Instant::now(),
-            progress: sender,
-        });
+        let state = Arc::new(WorkloadState::new(bootstrap, topic, ids.collect(), load.pause, sender));
         let mut writers = JoinSet::new();
         for id in 0..load.writers {
             writers.spawn(Writer::new(state.clone(), id).run(load.burst).boxed());
@@ -271,7 +221,7 @@ impl RecordWorkload {
         &mut self,
         deadline: Duration,
     ) -> Result<BTreeMap<PartitionId, Vec<StoredRecord>>, DrillError> {
-        self.state.stop.store(true, Ordering::Relaxed);
+        self.state.stop();
         let ended = async { while self.writers.join_next().await.is_some() {} };
         if tokio::time::timeout(DELIVERY_TIMEOUT + deadline, ended).await.is_err() {
             let seconds = (DELIVERY_TIMEOUT + deadline).as_secs();

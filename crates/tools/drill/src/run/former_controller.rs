@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use common::NodeId;
-use http_api::{CreateTopicRequest, ErrorCode, Problem, headers, paths};
+use http_api::{CreateTopicRequest, ErrorCode, Problem, headers, routes};
 use local_cluster::Leadership;
 use metadata_client::{HttpRequest, HttpResponse};
 
@@ -25,7 +25,7 @@ impl DrillRun<'_> {
             replication_factor: Some(1),
             ..CreateTopicRequest::default()
         };
-        let url = format!("{}{}", self.observer.url(node), paths::TOPICS);
+        let url = format!("{}{}", self.observer.url(node), routes::LIST_TOPICS.path);
         let request = HttpRequest::post_json(url, &request).timeout(self.cluster.timeouts().refusal);
         let begun = Instant::now();
         let reply = self.observer.http().send(request).await;
@@ -63,7 +63,7 @@ impl DrillRun<'_> {
             self.check_not_accepted("the former controller acknowledges no write", &write);
             let mut replies = vec![write];
             if let Some(broker) = brokers.first() {
-                let url = format!("{}{}", self.observer.url(former), paths::heartbeat(*broker));
+                let url = format!("{}{}", self.observer.url(former), routes::HEARTBEAT.path_with(&[&broker]));
                 let heartbeat = HttpRequest::new(http::Method::POST, url).timeout(deadline);
                 let reply = self.observer.http().send(heartbeat).await.map_err(|error| error.to_string());
                 self.check_not_accepted("the former controller accepts no heartbeat", &reply);

@@ -1,8 +1,10 @@
 //! Descriptions of a classic group for administrators.
 
+use common::Now;
+
 use super::group::{ClassicGroup, Phase};
 use crate::{
-    GroupType, MemberId, Now,
+    GroupType, MemberId,
     api::{GroupDescription, ListedGroup, MemberDescription},
 };
 

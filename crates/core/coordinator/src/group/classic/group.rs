@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::pool::Charge;
+use common::{Now, Token, pool::Charge};
 
-use super::{member::Member, protocols::Protocols};
-use crate::{GroupError, GroupId, GroupState, InstanceId, MemberId, Now, Token, memory};
+use super::member::Member;
+use crate::{GroupError, GroupId, GroupState, InstanceId, MemberId, memory};
 
 /// A group that uses the classic protocol, or a group that only has offsets.
 #[derive(Debug)]
@@ -179,5 +179,34 @@ impl ClassicGroup {
     /// The longest rebalance timeout of the members, in ms.
     pub(in crate::group) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0)
+    }
+}
+
+/// The number of members that support each protocol.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(in crate::group) struct Protocols {
+    supporters: BTreeMap<String, usize>,
+}
+
+impl Protocols {
+    pub(in crate::group) fn add(&mut self, member: &Member) {
+        for protocol in &member.protocols {
+            *self.supporters.entry(protocol.name.clone()).or_default() += 1;
+        }
+    }
+
+    pub(in crate::group) fn remove(&mut self, member: &Member) {
+        for protocol in &member.protocols {
+            if let Some(count) = self.supporters.get_mut(&protocol.name) {
+                *count -= 1;
+                if *count == 0 {
+                    self.supporters.remove(&protocol.name);
+                }
+            }
+        }
+    }
+
+    pub(super) fn is_supported_by(&self, members: usize, name: &str) -> bool {
+        self.supporters.get(name) == Some(&members)
     }
 }

@@ -1,11 +1,13 @@
 //! JoinGroup: a member joins for the first time or again.
 
+use common::Token;
+
 use super::{
     group::{ClassicGroup, Phase},
     member::{Member, distinct},
 };
 use crate::{
-    GroupError, MemberId, Reply, Token,
+    GroupError, MemberId, Reply,
     api::{JoinGroup, JoinRejection, JoinedGeneration, JoinedMember},
     context::{Context, new_member_id},
     memory::of_pending_member,

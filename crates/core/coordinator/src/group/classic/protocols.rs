@@ -2,37 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{group::ClassicGroup, member::Member};
+use super::group::ClassicGroup;
 use crate::api::{JoinGroup, Protocol};
-
-/// The number of members that support each protocol.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(in crate::group) struct Protocols {
-    supporters: BTreeMap<String, usize>,
-}
-
-impl Protocols {
-    pub(in crate::group) fn add(&mut self, member: &Member) {
-        for protocol in &member.protocols {
-            *self.supporters.entry(protocol.name.clone()).or_default() += 1;
-        }
-    }
-
-    pub(in crate::group) fn remove(&mut self, member: &Member) {
-        for protocol in &member.protocols {
-            if let Some(count) = self.supporters.get_mut(&protocol.name) {
-                *count -= 1;
-                if *count == 0 {
-                    self.supporters.remove(&protocol.name);
-                }
-            }
-        }
-    }
-
-    fn is_supported_by(&self, members: usize, name: &str) -> bool {
-        self.supporters.get(name) == Some(&members)
-    }
-}
 
 impl ClassicGroup {
     /// Whether a member can join with this request: its protocol type matches the group's, and all

@@ -1,10 +1,12 @@
 //! Static members that return under a new member id (KIP-345).
 
+use common::Token;
+
 use super::{
     group::{ClassicGroup, Phase},
     join::reject_join,
 };
-use crate::{GroupError, MemberId, Reply, Token, api::JoinGroup, context::Context, sizes, timers::Timer};
+use crate::{GroupError, MemberId, Reply, api::JoinGroup, context::Context, sizes, timers::Timer};
 
 impl ClassicGroup {
     /// Lets a static member replace its previous incarnation.

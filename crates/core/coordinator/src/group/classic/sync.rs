@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, mem};
 
 use bytes::Bytes;
-use common::CollectTree;
+use common::{CollectTree, Token};
 
 use super::group::{ClassicGroup, Phase};
 use crate::{
-    GroupError, MemberId, Reply, Token,
+    GroupError, MemberId, Reply,
     api::{SyncGroup, SyncedAssignment},
     context::Context,
     sizes,

@@ -1,8 +1,10 @@
 //! Descriptions of a consumer group for administrators.
 
+use common::Now;
+
 use super::group::ConsumerGroup;
 use crate::{
-    GroupType, Now, Topics,
+    GroupType, Topics,
     api::{
         ConsumerGroupDescription, ConsumerMemberDescription, GroupDescription, ListedGroup, MemberDescription,
     },

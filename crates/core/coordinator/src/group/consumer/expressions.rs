@@ -1,9 +1,11 @@
 //! Keeps the matches of regular expressions up to date. Only heartbeats refresh them, so the work
 //! belongs to a client: see [`TopicSearch`](crate::api::TopicSearch).
 
-use super::group::ConsumerGroup;
+use common::Now;
+
+use super::{group::ConsumerGroup, subscriptions::LastSearch};
 use crate::{
-    MemberId, Now, Record,
+    MemberId, Record,
     api::{ConsumerGroupHeartbeat, TopicFilter, TopicMatches},
     context::Context,
     records::RegularExpressionValue,
@@ -11,16 +13,6 @@ use crate::{
 
 /// The interval at which filtered matches are checked for permission changes, in ms.
 const FILTER_INTERVAL_MS: i64 = 10_000;
-
-/// The last search for the matches of a regular expression.
-#[derive(Debug)]
-pub(super) struct LastSearch {
-    /// The topics that it could match; `None`: all. As in Kafka, the permissions of one member
-    /// apply to all members with the same expression (KAFKA-18813).
-    filter: Option<TopicFilter>,
-    /// The time of the next search, on the monotonic clock in ms.
-    due_ms: i64,
-}
 
 impl ConsumerGroup {
     /// Returns the member's expression and its filter, if the matches are missing or outdated. A

@@ -102,7 +102,16 @@ impl ConsumerGroup {
             request.server_assignor.is_some() && request.server_assignor != member.metadata.server_assignor
         });
         let assignor = is_new_preference.then(|| self.preferred_assignor());
-        let is_new_subscription = self.update(ctx, &member_id, |metadata| describe(metadata, &request))?;
+        let is_takeover = request.member_epoch == 0
+            && self.members.get(&member_id).is_some_and(|member| !ctx.is_requester(&member.metadata.owner));
+        let is_new_subscription = self.update(ctx, &member_id, |metadata| {
+            if is_takeover {
+                // A join can omit one of the two.
+                metadata.subscribed_topic_names.clear();
+                metadata.subscribed_topic_regex = None;
+            }
+            describe(metadata, &request);
+        })?;
         let is_new_assignor = assignor.is_some_and(|before| before != self.preferred_assignor());
         let has_new_matches = request.matches.is_some_and(|it| self.store_matches(ctx, &member_id, *it));
         if is_new_subscription || is_new_assignor || has_new_matches || self.needs_new_target {
@@ -135,6 +144,7 @@ impl ConsumerGroup {
     ) -> Result<(), GroupError> {
         if request.member_epoch > 0 {
             let member = self.member(member_id, request.instance_id.as_ref())?;
+            ctx.check_member_owner(&member.metadata.owner)?;
             return check_epoch(&member.current, request.member_epoch, owned);
         }
         let former = request.instance_id.as_ref().and_then(|id| self.static_members.get(id)).cloned();
@@ -187,7 +197,7 @@ impl ConsumerGroup {
         let known = self.members.get(member_id).map(|member| &member.metadata);
         let mut metadata = known.cloned().unwrap_or_else(no_metadata);
         describe(&mut metadata);
-        if known == Some(&metadata) {
+        if known == Some(&metadata) && ctx.is_requester(&metadata.owner) {
             return Ok(false);
         }
         let is_same_subscription = known.is_some_and(|known| {
@@ -195,7 +205,7 @@ impl ConsumerGroup {
                 && known.subscribed_topic_regex == metadata.subscribed_topic_regex
         });
         let before = known.map(|known| (&known.owner, of_consumer_metadata(known)));
-        metadata.owner = ctx.claim(before, of_consumer_metadata(&metadata))?;
+        metadata.owner = ctx.claim_member(before, of_consumer_metadata(&metadata))?;
         if !is_same_subscription {
             ctx.check_memory(0)?;
             metadata.owner = ctx.memory.owner();

@@ -4,11 +4,21 @@ use std::collections::BTreeMap;
 
 use common::CollectTree;
 
-use super::expressions::LastSearch;
 use crate::{
     TopicInfo, Topics,
+    api::TopicFilter,
     records::{ConsumerGroupMemberMetadataValue, RegularExpressionValue},
 };
+
+/// The last search for the matches of a regular expression.
+#[derive(Debug)]
+pub(super) struct LastSearch {
+    /// The topics that it could match; `None`: all. As in Kafka, the permissions of one member
+    /// apply to all members with the same expression (KAFKA-18813).
+    pub(super) filter: Option<TopicFilter>,
+    /// The time of the next search, on the monotonic clock in ms.
+    pub(super) due_ms: i64,
+}
 
 /// The subscriptions of all members, each with its number of subscribers.
 #[derive(Debug, Default)]

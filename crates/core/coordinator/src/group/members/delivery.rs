@@ -1,6 +1,6 @@
 //! Repeats an assignment until the member confirms it.
 
-use crate::Now;
+use common::Now;
 
 /// The interval at which an unconfirmed assignment is sent again, in ms. This equals the heartbeat
 /// interval of a stable group. Clients that repeat all fields after a lost response receive it

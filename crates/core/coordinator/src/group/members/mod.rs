@@ -2,6 +2,7 @@
 
 mod delivery;
 mod epochs;
+mod identity;
 mod interval;
 mod static_members;
 

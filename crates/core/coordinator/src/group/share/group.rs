@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use common::pool::{Charge, Charges, Owner};
+use common::{
+    Now,
+    pool::{Charge, Charges, Owner},
+};
 
 use crate::{
-    GroupError, GroupId, GroupState, GroupType, MemberId, Now,
+    GroupError, GroupId, GroupState, GroupType, MemberId,
     api::{GroupDescription, ListedGroup, ShareGroupDescription, ShareMemberDescription},
     assignment::Assignment,
     memory::{self, CONSUMER_GROUP_BYTES},

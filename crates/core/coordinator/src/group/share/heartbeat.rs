@@ -84,9 +84,9 @@ impl ShareGroup {
         self.check_member(ctx, request)?;
         let known = self.members.get(member_id).map(|member| &member.metadata);
         let mut metadata = describe(known.cloned().unwrap_or_default(), request);
-        if known != Some(&metadata) {
+        if known != Some(&metadata) || !ctx.is_requester(&metadata.owner) {
             let before = known.map(|known| (&known.owner, of_share_member(known)));
-            metadata.owner = ctx.claim(before, of_share_member(&metadata))?;
+            metadata.owner = ctx.claim_member(before, of_share_member(&metadata))?;
             let is_same_subscription =
                 known.is_some_and(|known| known.subscribed_topic_names == metadata.subscribed_topic_names);
             if !is_same_subscription {
@@ -128,6 +128,7 @@ impl ShareGroup {
             return if has_room { Ok(()) } else { Err(GroupError::GroupMaxSizeReached { max }) };
         }
         let member = known.ok_or(GroupError::UnknownMemberId)?;
+        ctx.check_member_owner(&member.metadata.owner)?;
         let requested = request.member_epoch;
         let current = member.epoch;
         let is_valid = requested == current || requested == member.previous_epoch;

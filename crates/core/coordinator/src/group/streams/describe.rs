@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common::Now;
 use kafka_wire::consumer_protocol;
 
 use super::{
@@ -10,7 +11,7 @@ use super::{
     topology::TopicProblem,
 };
 use crate::{
-    GroupType, MemberId, Now,
+    GroupType, MemberId,
     api::{
         GroupDescription, ListedGroup, MemberDescription, StatusCode, StreamsGroupDescription,
         StreamsMemberDescription, StreamsStatus,

@@ -7,44 +7,8 @@ use std::sync::Arc;
 
 use common::Fnv1a;
 
-use super::{
-    group::StreamsGroup,
-    layout::Inputs,
-    member::{CurrentTasks, Member},
-};
-use crate::{
-    api::{Endpoint, StreamsGroupHeartbeat},
-    streams_records::StreamsMemberMetadata,
-};
-
-/// The tasks of all members that have an endpoint. It shares the group's data, so that the
-/// coordinator does not copy all tasks for each member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EndpointInformation {
-    inputs: Arc<Inputs>,
-    members: Vec<(Arc<StreamsMemberMetadata>, Arc<CurrentTasks>)>,
-}
-
-/// The source partitions of one member's tasks, by topic name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EndpointPartitions {
-    pub endpoint: Endpoint,
-    pub active: Vec<(String, Vec<i32>)>,
-    pub standby: Vec<(String, Vec<i32>)>,
-}
-
-impl EndpointInformation {
-    /// Returns one entry for each member. The members of one process have the same endpoint.
-    pub fn partitions(&self) -> impl Iterator<Item = EndpointPartitions> {
-        self.members.iter().filter_map(|(metadata, current)| {
-            Some(EndpointPartitions {
-                endpoint: metadata.user_endpoint.clone()?,
-                active: self.inputs.partitions_of(&current.assigned.active),
-                standby: self.inputs.partitions_of(&current.assigned.standby),
-            })
-        })
-    }
-}
+use super::{endpoint_information::EndpointInformation, group::StreamsGroup, member::Member};
+use crate::api::{Endpoint, StreamsGroupHeartbeat};
 
 impl StreamsGroup {
     /// Returns the epoch of the endpoint information, and the information if the member needs it.

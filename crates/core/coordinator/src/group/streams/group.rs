@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use common::pool::{Charge, Charges};
 
 use super::{
-    internal_topics::TopicCreation,
     layout::Layout,
     member::Member,
     topology::{SubtopologyId, TaskId},
@@ -68,6 +67,16 @@ pub(super) enum Delay {
     Initial,
     /// The assignment needs more memory than the members' users have.
     Memory,
+}
+
+/// The attempts of one group to create its internal topics.
+#[derive(Debug, Default)]
+pub(super) struct TopicCreation {
+    /// The earliest time of the next attempt, on the monotonic clock in ms.
+    pub(super) next_ms: Option<i64>,
+    pub(super) backoff_ms: i64,
+    /// The error of the last attempt.
+    pub(super) error: Option<String>,
 }
 
 impl StreamsGroup {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use super::{
     assignor::MemberTasks,
     group::{Delay, StreamsGroup},
-    member::{CurrentTasks, Member},
+    member::{Member, described},
     memory::of_metadata,
+    tasks::CurrentTasks,
     topology::{TopicProblem, Topology},
 };
 use crate::{
@@ -120,6 +121,10 @@ impl StreamsGroup {
         owned: Option<&MemberTasks>,
     ) -> Result<bool, GroupError> {
         let member = self.member(&request.member_id, request.instance_id.as_ref())?;
+        // Even an anonymous client must not continue with the topology that another one has sent.
+        if !ctx.is_requester(&member.metadata.owner) {
+            return Err(GroupError::UnknownMemberId);
+        }
         let CurrentTasks { epochs, assigned, revoking, .. } = &*member.current;
         // A standby can have become active in the response that was lost.
         let is_assigned = |owned: &MemberTasks| {
@@ -210,27 +215,6 @@ impl StreamsGroup {
     }
 }
 
-/// Returns the metadata with the fields that a heartbeat contains.
-pub(super) fn described(
-    known: StreamsMemberMetadata,
-    request: &StreamsGroupHeartbeat,
-) -> StreamsMemberMetadata {
-    let mut client_tags = request.client_tags.clone().unwrap_or(known.client_tags);
-    client_tags.sort_unstable();
-    StreamsMemberMetadata {
-        instance_id: request.instance_id.clone().or(known.instance_id),
-        rack_id: request.rack_id.clone().or(known.rack_id),
-        client_id: request.client_id.clone(),
-        client_host: request.client_host.clone(),
-        rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(known.rebalance_timeout_ms),
-        topology_epoch: request.topology.as_ref().map_or(known.topology_epoch, |topology| topology.epoch),
-        process_id: request.process_id.clone().unwrap_or(known.process_id),
-        user_endpoint: request.user_endpoint.clone().or(known.user_endpoint),
-        client_tags,
-        owner: known.owner,
-    }
-}
-
 /// Checks that there is memory for the metadata, and sets its owner.
 fn claim(
     ctx: &Context<'_>,
@@ -238,7 +222,7 @@ fn claim(
     metadata: StreamsMemberMetadata,
 ) -> Result<StreamsMemberMetadata, GroupError> {
     let before = known.map(|known| (&known.metadata.owner, of_metadata(&known.metadata)));
-    Ok(StreamsMemberMetadata { owner: ctx.claim(before, of_metadata(&metadata))?, ..metadata })
+    Ok(StreamsMemberMetadata { owner: ctx.claim_member(before, of_metadata(&metadata))?, ..metadata })
 }
 
 fn affects_assignment(before: &StreamsMemberMetadata, after: &StreamsMemberMetadata) -> bool {

@@ -3,8 +3,9 @@
 //! The coordinator has no permissions of its own. It selects one heartbeat at a time, whose handler
 //! creates the topics as that client and reports the result.
 
-use super::group::StreamsGroup;
-use crate::Now;
+use common::Now;
+
+use super::group::{StreamsGroup, TopicCreation};
 
 /// The time after which an attempt without a result counts as failed, in ms.
 const ATTEMPT_TIMEOUT_MS: i64 = 10_000;
@@ -16,16 +17,6 @@ const BACKOFF_MAX_MS: i64 = 10_000;
 
 /// The maximum length of the error in a status, in bytes.
 const ERROR_BYTES_MAX: usize = 1_024;
-
-/// The attempts of one group.
-#[derive(Debug, Default)]
-pub(super) struct TopicCreation {
-    /// The earliest time of the next attempt, on the monotonic clock in ms.
-    next_ms: Option<i64>,
-    backoff_ms: i64,
-    /// The error of the last attempt.
-    pub(super) error: Option<String>,
-}
 
 impl StreamsGroup {
     /// Starts an attempt if topics are missing and one is due. Returns whether it did.

@@ -1,13 +1,11 @@
 //! The topology of a group applied to the cluster's current topics.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use super::{
-    group::StreamsGroup,
-    internal_topics::TopicCreation,
-    topology::{
-        ConfiguredTopology, InternalTopic, SubtopologyId, Tasks, TopicProblem, TopologyStatus, by_subtopology,
-    },
+    endpoint_information::Inputs,
+    group::{StreamsGroup, TopicCreation},
+    topology::{ConfiguredTopology, InternalTopic, TopicProblem, TopologyStatus},
 };
 use crate::{context::Context, sizes};
 
@@ -25,26 +23,6 @@ pub(super) struct Layout {
     pub(super) configured: Arc<ConfiguredTopology>,
     pub(super) missing_topics: Arc<[InternalTopic]>,
     pub(super) inputs: Arc<Inputs>,
-}
-
-/// The topics that each subtopology reads, with their numbers of partitions.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Inputs(BTreeMap<SubtopologyId, Vec<(String, i32)>>);
-
-impl Inputs {
-    /// The partitions that tasks read, by topic. A small topic has no partition for some tasks.
-    pub(super) fn partitions_of(&self, tasks: &Tasks) -> Vec<(String, Vec<i32>)> {
-        let mut all = Vec::new();
-        for (subtopology, partitions) in by_subtopology(tasks) {
-            for (topic, count) in self.0.get(&subtopology).into_iter().flatten() {
-                let existing: Vec<i32> = partitions.iter().copied().take_while(|it| it < count).collect();
-                if !existing.is_empty() {
-                    all.push((topic.clone(), existing));
-                }
-            }
-        }
-        all
-    }
 }
 
 impl StreamsGroup {

@@ -1,6 +1,6 @@
 //! Members that leave or time out, and requests to shut down.
 
-use super::{assignor::MemberTasks, group::StreamsGroup, member::CurrentTasks};
+use super::{assignor::MemberTasks, group::StreamsGroup, tasks::CurrentTasks};
 use crate::{
     MemberId,
     api::{StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsMemberUpdate},

@@ -6,8 +6,7 @@ use common::pool::{Charge, Owner};
 
 use super::{
     group::StreamsGroup,
-    heartbeat::described,
-    member::Member,
+    member::{Member, described},
     topology::{TaskId, Topology},
 };
 use crate::{

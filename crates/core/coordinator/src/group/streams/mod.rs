@@ -14,6 +14,7 @@
 pub mod assignor;
 mod check;
 mod describe;
+mod endpoint_information;
 mod endpoints;
 mod group;
 mod heartbeat;
@@ -26,9 +27,10 @@ mod offsets;
 mod reconcile;
 mod store;
 mod target;
+mod tasks;
 pub(crate) mod topology;
 
 pub(crate) use check::check as check_streams_heartbeat;
-pub use endpoints::{EndpointInformation, EndpointPartitions};
+pub use endpoint_information::{EndpointInformation, EndpointPartitions};
 pub(crate) use group::StreamsGroup;
 pub(crate) use memory::memory_of_streams_group;

@@ -5,7 +5,8 @@
 use super::{
     assignor::MemberTasks,
     group::StreamsGroup,
-    member::{CurrentTasks, Member},
+    member::Member,
+    tasks::CurrentTasks,
     topology::{TaskId, Tasks},
 };
 use crate::{MemberId, context::Context, group::members::MemberState};

@@ -7,7 +7,8 @@ use super::{
     assignor::MemberTasks,
     group::{INITIAL_EPOCH, StreamsGroup},
     layout::Layout,
-    member::{CurrentTasks, Member},
+    member::Member,
+    tasks::CurrentTasks,
 };
 use crate::{
     MemberId, Record,

@@ -6,8 +6,7 @@ use common::CollectTree;
 
 use super::{
     assignor::{self, MemberSpec, MemberTasks},
-    group::{Delay, StreamsGroup},
-    internal_topics::TopicCreation,
+    group::{Delay, StreamsGroup, TopicCreation},
 };
 use crate::{
     MemberId,

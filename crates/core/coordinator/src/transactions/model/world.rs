@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use common::{LeaderEpoch, TopicId, TopicName};
+use common::{LeaderEpoch, Now, Token, TopicId, TopicName};
 
 use super::{
     super::{
@@ -14,7 +14,7 @@ use super::{
     partition::{Admission, Marked, Partition, Produce, Transaction},
     process::{Choice, Process, ProduceError},
 };
-use crate::{Now, ProducerId, Token, TransactionalId};
+use crate::{ProducerId, TransactionalId};
 
 /// The highest epoch of a producer id.
 const EPOCH_MAX: i16 = 3;

@@ -162,6 +162,24 @@ fn a_member_does_not_create_the_topics_of_another_topology() {
 }
 
 #[test]
+fn a_join_with_the_id_of_a_member_does_not_make_its_user_create_topics() {
+    for user in ["User:app", "Network:10.0.0.1"] {
+        let mut harness = Harness::new(CoordinatorConfig::default());
+        harness.set_topics(topics(&[("t", 1, 4), ("u", 3, 2)]));
+        harness.act_as("User:eve").ask(Client::new("eve").request()).unwrap();
+        let mut app = Client::new("app");
+        let join = StreamsGroupHeartbeat { topology: Some(Arc::new(Topology::default())), ..app.request() };
+        harness.act_as(user).ask(join.clone()).unwrap();
+        app.apply(&harness.act_as("User:eve").ask(Client::new("app").request()).unwrap());
+        harness.fail_over();
+        let refused = harness.act_as(user).ask(app.request());
+        assert!(matches!(refused, Err(GroupError::UnknownStreamsMember { .. })), "{refused:?}");
+        let update = harness.ask(join).unwrap();
+        assert_eq!((codes(&update)[0], update.creates_topics), (StatusCode::StaleTopology, false));
+    }
+}
+
+#[test]
 fn members_that_do_not_revoke_their_standbys_cannot_multiply_them() {
     let mut harness = Harness::new(config(1));
     harness.set_topics(all_topics(1, 1));

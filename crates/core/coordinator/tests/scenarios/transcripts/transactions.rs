@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, fmt::Write};
 
-use common::{LeaderEpoch, TopicName};
+use common::{LeaderEpoch, Now, Token, TopicName};
 use coordinator::{
-    Now, ProducerId, Token,
+    ProducerId,
     transactions::{
         AbortTransaction, Action, AddPartitionsToTxn, AddProducerIds, CompleteMarkers, DescribeTransaction,
         EndTxn, InitProducerId, ListTransactions, Marker, ProducerIdentity, Reply, Request,

@@ -6,7 +6,7 @@ use super::{
     AvroSchema, check_reads, decimal, decode, encode, findings, order, parse, parse_error, validate,
     with_field,
 };
-use crate::{ReferencedSchema, Schema, Steps, TextForm, compatibility::Comparison, steps::OutOfSteps};
+use crate::{ReferencedSchema, Schema, Steps, TextForm, arguments::Comparison, steps::OutOfSteps};
 
 const TOO_MUCH_WORK: &str = "the value needs more work than its size allows";
 

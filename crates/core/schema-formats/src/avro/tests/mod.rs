@@ -9,7 +9,7 @@ mod schemas;
 use common::schemas::{CompatibilityPolicy, Direction, SchemaFinding};
 
 use super::AvroSchema;
-use crate::{InvalidPayload, Steps, compatibility::Comparison};
+use crate::{InvalidPayload, Steps, arguments::Comparison};
 
 fn parse(text: &str) -> AvroSchema {
     AvroSchema::parse(text, &[]).unwrap_or_else(|error| panic!("{text}: {error}"))

@@ -7,7 +7,7 @@ use common::schemas::{CompatibilityPolicy, Direction, FindingSeverity, SchemaFin
 use super::{Both, Difference, FINDINGS_MAX, View, whole};
 use crate::{
     Steps,
-    compatibility::Comparison,
+    arguments::Comparison,
     json_schema::graph::{Graph, Node, NodeId, ROOT},
     steps::OutOfSteps,
 };

@@ -9,6 +9,8 @@ use crate::{
     steps::OutOfSteps,
 };
 
+pub(super) const OR_LENIENT: &str = ", or set the subject's compatibilityPolicy to LENIENT";
+
 /// Returns a short form of a subschema for a finding.
 pub(super) fn summary(node: &Node) -> String {
     match (&node.values, node.types) {
@@ -236,7 +238,7 @@ impl<'a> Comparer<'a> {
             let what = if additional == "items" { "other items" } else { "other properties" };
             let mut difference = it.changed(nodes, &format!("{code}_{change}"), keyword, forms, what);
             if is_closing_object && !it.is_lenient {
-                difference.fix += super::properties::OR_LENIENT;
+                difference.fix += OR_LENIENT;
             }
             difference
         };

@@ -1,15 +1,17 @@
 //! Compares objects. An object is open if it allows any property that it does not list.
 
-use super::{Both, Comparer, Difference, keywords::rest};
+use super::{
+    Both, Comparer, Difference,
+    keywords::{OR_LENIENT, rest},
+};
 use crate::{
     json_schema::{
         graph::{Node, NodeId},
+        search::Searcher,
         text::{escape, excerpt, quote},
     },
     steps::OutOfSteps,
 };
-
-pub(super) const OR_LENIENT: &str = ", or set the subject's compatibilityPolicy to LENIENT";
 
 impl<'a> Comparer<'a> {
     pub(super) fn compare_objects(&mut self, nodes: Both<&'a Node>) -> Result<(), OutOfSteps> {
@@ -99,9 +101,10 @@ impl<'a> Comparer<'a> {
 
     fn matching_patterns(&mut self, node: &Node, name: &str) -> Result<Vec<NodeId>, OutOfSteps> {
         let mut ids = Vec::new();
+        let mut searcher = Searcher::default();
         for (pattern, id) in &node.pattern_properties {
             self.steps.take(pattern.steps(name))?;
-            ids.extend(pattern.regex().is_some_and(|it| it.is_match(name)).then_some(*id));
+            ids.extend(pattern.is_match(name, &mut searcher, self.steps)?.then_some(*id));
         }
         Ok(ids)
     }

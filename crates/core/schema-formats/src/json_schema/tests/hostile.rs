@@ -19,7 +19,7 @@ fn assert_refused(schema: &str, payload: &str, expected: &str) {
 #[test]
 fn exponential_and_quadratic_validations_run_out_of_steps() {
     let nested = |count| format!("{}1{}", "[".repeat(count), "]".repeat(count));
-    // These arrays differ, but have one hash in the library.
+    // These arrays differ, but have one hash.
     let colliding = join(2000, |it| {
         format!("[{}]", join(11, |bit| if it >> bit & 1 == 1 { "[[]]" } else { "[]" }.to_owned()))
     });
@@ -52,14 +52,13 @@ fn deep_validations_end_before_the_stack_does() {
 }
 
 #[test]
-fn large_schemas_are_refused_before_the_library_reads_them() {
+fn large_schemas_are_refused() {
     let properties = |count, schema: &str| {
         format!("{{'properties':{{{}}}}}", join(count, |it| format!("'{it}':{schema}")))
     };
     for (schema, expected) in [
         (format!("{}{{}}{}", "{'not':".repeat(64), "}".repeat(64)), "more than 64 levels"),
         (properties(10_000, "{}"), "more than 10000 subschemas"),
-        (properties(4_999, "{'$ref':'#'}"), "the recursive definitions have 5002 parts"),
         (properties(2_000, "{'$id':'a'}"), "more than 2000 subschemas have a URL"),
         (
             properties(200, &format!("{{'pattern':'{}'}}", r"\\p{L}".repeat(1001)))
@@ -71,6 +70,7 @@ fn large_schemas_are_refused_before_the_library_reads_them() {
         let error = try_parse(&schema, &[]).unwrap_err().0;
         assert!(error.contains(expected), "{error}");
     }
+    assert_eq!(validate(&parse(&properties(4_999, "{'$ref':'#'}")), "{'1':{'2':{}}}"), Ok(()));
     assert_refused("{'pattern':'((a{1000}){1000}){1000}'}", "'a'", "it is too large");
     assert_refused(r"{'pattern':'(?i)[\\x00-\\x{10FFFF}]'}", "'a'", "it uses flags");
 }

@@ -140,3 +140,48 @@ fn ordinary_payloads_of_one_mebibyte_have_enough_steps() {
         assert_eq!(validate(&parse(&format!("{{'items':{items}}}")), &payload), Ok(()), "{items}");
     }
 }
+
+#[test]
+fn each_keyword_accepts_and_refuses_values() {
+    for (keywords, valid, invalid) in [
+        ("'minimum':1,'maximum':2,'maxLength':0", "[1,2,'',null]", "[0.5,3,'a']"),
+        ("'exclusiveMinimum':1,'exclusiveMaximum':2", "[1.5]", "[1,2]"),
+        ("'multipleOf':1.5", "[0,-4.5]", "[4]"),
+        ("'minLength':2,'maxLength':2", "['éé',7]", "['é','abc']"),
+        ("'minItems':1,'maxItems':1", "[[1],{}]", "[[],[1,2]]"),
+        ("'minProperties':1,'maxProperties':1", "[{'a':1},[]]", "[{},{'a':1,'b':1}]"),
+        ("'enum':[1,{'a':[2]}]", "[1.0,{'a':[2.0]}]", "[true,{'a':[2,2]},{'b':[2]}]"),
+        ("'const':9007199254740993", "[9007199254740993]", "[9007199254740992]"),
+        ("'uniqueItems':true", "[[0,false,[0],[[0]]]]", "[[0,1,-0.0],[{'a':1},{'a':1.0}]]"),
+        ("'contains':{'const':1}", "[[2,1]]", "[[],[2]]"),
+        ("'contains':{'const':1},'minContains':0,'maxContains':1", "[[],[1,2]]", "[[1,1]]"),
+        ("'contains':{'const':1},'unevaluatedItems':{'const':2}", "[[2,1]]", "[[1,3]]"),
+        ("'propertyNames':{'pattern':'^a'}", "[{'ab':1}]", "[{'ba':1}]"),
+        (
+            "'patternProperties':{'a':true},'additionalProperties':{'const':1}",
+            "[{'ba':2,'c':1}]",
+            "[{'c':2}]",
+        ),
+        ("'dependentSchemas':{'a':{'required':['b']}}", "[{},{'a':1,'b':1}]", "[{'a':1}]"),
+        ("'not':{'type':'integer'}", "[1.5]", "[1.0]"),
+        ("'if':{'minimum':5},'then':{'const':6},'else':{'const':1}", "[6,1]", "[5,2]"),
+        ("'oneOf':[{'minimum':2},{'maximum':3}]", "[1,4]", "[2]"),
+        (
+            "'anyOf':[true,{'properties':{'a':{'const':1}}}],'unevaluatedProperties':false",
+            "[{'a':1}]",
+            "[{'a':2}]",
+        ),
+        ("'if':{'prefixItems':[{'const':1}]},'unevaluatedItems':false", "[[1]]", "[[2],[1,1]]"),
+        ("'allOf':[{'unevaluatedItems':true}],'unevaluatedItems':false", "[[1]]", "[]"),
+        ("'allOf':[{'items':true},{'unevaluatedItems':false}]", "[[]]", "[[1]]"),
+        ("'not':{'not':{'items':true}},'unevaluatedItems':false", "[[]]", "[[1]]"),
+    ] {
+        let schema =
+            parse(&format!("{{'$schema':'https://json-schema.org/draft/2020-12/schema',{keywords}}}"));
+        for (values, is_valid) in [(valid, true), (invalid, false)] {
+            for value in serde_json::from_str::<Vec<serde_json::Value>>(&json(values)).unwrap() {
+                assert_eq!(validate(&schema, &value.to_string()).is_ok(), is_valid, "{keywords}: {value}");
+            }
+        }
+    }
+}

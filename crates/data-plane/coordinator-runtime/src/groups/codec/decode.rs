@@ -4,12 +4,11 @@ use bytes::Bytes;
 use common::TopicName;
 use coordinator::{Record, records as core};
 use kafka_wire::{
-    DecodeError,
-    coordinator_record::{CoordinatorRecordKey, CoordinatorRecordValue, record_type},
+    coordinator_record::{CoordinatorRecordKey as _, record_type},
     group_records as wire,
 };
 
-use super::{RecordError, Value, WireValue, offsets_and_classic::Legacy, share, streams};
+use super::{RecordError, offsets_and_classic::Legacy, read, share, streams};
 
 /// Decodes a record. Returns `None` if the record type is obsolete.
 pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
@@ -84,9 +83,4 @@ fn decode_member_record(kind: i16, key: &Bytes, value: Option<&Bytes>) -> Result
         }
         unknown => return Err(RecordError::Unknown(unknown)),
     })
-}
-
-pub(super) fn read<V: Value>(key: &Bytes, value: Option<&Bytes>) -> Result<(V::Key, Option<V>), DecodeError> {
-    let value = value.map(WireValue::<V>::from_bytes).transpose()?;
-    Ok((V::Key::from_bytes(key)?, value.map(V::from_wire)))
 }

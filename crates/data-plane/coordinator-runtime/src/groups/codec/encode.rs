@@ -1,13 +1,9 @@
 //! Encodes records.
 
 use coordinator::{GroupId, Record};
-use kafka_wire::{
-    EncodeError,
-    coordinator_record::{CoordinatorRecordKey, CoordinatorRecordValue},
-    group_records as wire,
-};
+use kafka_wire::{EncodeError, group_records as wire};
 
-use super::{Value, share, streams};
+use super::{pair, share, streams};
 use crate::state_machine::EncodedRecord;
 
 /// Encodes a record.
@@ -54,12 +50,4 @@ pub(crate) fn encode(record: Record) -> Result<EncodedRecord, EncodeError> {
         Record::Share(record) => share::encode(record),
         Record::Streams(record) => streams::encode(record),
     }
-}
-
-pub(super) fn pair<V: Value>(key: V::Key, value: Option<V>) -> Result<EncodedRecord, EncodeError> {
-    let value = value.map(|value| {
-        let version = value.version();
-        value.into_wire().to_bytes(version)
-    });
-    Ok((key.to_bytes()?, value.transpose()?))
 }

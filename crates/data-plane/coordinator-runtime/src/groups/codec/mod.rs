@@ -7,14 +7,21 @@ mod encode;
 mod offsets_and_classic;
 mod share;
 mod streams;
+
 #[cfg(test)]
 mod tests;
 
+use bytes::Bytes;
 use common::topic_name::InvalidTopicName;
-use kafka_wire::{DecodeError, codec::DecodeProblem, coordinator_record::CoordinatorRecordKey};
+use kafka_wire::{
+    DecodeError, EncodeError,
+    codec::DecodeProblem,
+    coordinator_record::{CoordinatorRecordKey, CoordinatorRecordValue as _},
+};
 use thiserror::Error;
 
 pub(super) use self::{decode::decode, encode::encode};
+use crate::state_machine::EncodedRecord;
 
 /// The reason why a record cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -60,3 +67,16 @@ trait Value: Sized {
 
 /// The representation of a value in Kafka.
 type WireValue<V> = <<V as Value>::Key as CoordinatorRecordKey>::Value;
+
+fn read<V: Value>(key: &Bytes, value: Option<&Bytes>) -> Result<(V::Key, Option<V>), DecodeError> {
+    let value = value.map(WireValue::<V>::from_bytes).transpose()?;
+    Ok((V::Key::from_bytes(key)?, value.map(V::from_wire)))
+}
+
+fn pair<V: Value>(key: V::Key, value: Option<V>) -> Result<EncodedRecord, EncodeError> {
+    let value = value.map(|value| {
+        let version = value.version();
+        value.into_wire().to_bytes(version)
+    });
+    Ok((key.to_bytes()?, value.transpose()?))
+}

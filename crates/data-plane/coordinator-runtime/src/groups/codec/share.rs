@@ -21,7 +21,7 @@ use kafka_wire::{
     },
 };
 
-use super::{RecordError, Value, WireValue, decode::read, encode::pair};
+use super::{RecordError, Value, WireValue, pair, read};
 use crate::state_machine::EncodedRecord;
 
 pub(super) fn encode(record: ShareRecord) -> Result<EncodedRecord, EncodeError> {

@@ -185,7 +185,7 @@ fn join() -> api::JoinGroup {
 }
 
 #[tokio::test]
-async fn many_requests_do_not_delay_topics_and_timers() {
+async fn many_requests_do_not_postpone_topics_and_timers() {
     let mut bench = Bench::new(partition(&SimDisk::default(), &BTreeMap::new(), &[], &[ME], &[ME]));
     let mut joined = bench.ask(join());
     for _ in 0..REQUESTS_PER_TURN {

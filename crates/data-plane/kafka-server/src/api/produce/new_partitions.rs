@@ -11,7 +11,7 @@ use replica_manager::{ROLE_WAIT, TopicRef};
 use runtime::lock::abort_if_poisoned;
 use tokio::time::{Instant, timeout_at};
 
-use super::RequestContext;
+use crate::api::shared::RequestContext;
 
 /// A wait delays the other topics of its connection, so one in vain is not repeated for this long.
 const BACKOFF: Duration = Duration::from_secs(60);

@@ -17,7 +17,7 @@ use record_batch::{BatchHeader, ProducerStamp};
 use replica_manager::{Partition, PartitionError, TopicRef};
 use tokio::time::{Instant, timeout_at};
 
-use super::{AllowedTopic, AppendError, find_partition};
+use super::target::{AllowedTopic, AppendError, find_partition};
 use crate::api::shared::RequestContext;
 
 /// First version in which the coordinator adds the partition to the transaction. With older

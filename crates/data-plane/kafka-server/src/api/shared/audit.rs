@@ -2,62 +2,11 @@
 
 use std::fmt;
 
-use kafka_wire::{ApiKey, ErrorCode};
+use kafka_wire::ErrorCode;
 
 use super::RequestContext;
 
-/// How the requests of an API reach the audit log.
-#[derive(Debug, PartialEq, Eq)]
-enum AuditSource {
-    /// The requests only read, produce or consume.
-    Unneeded,
-    /// The history of the metadata has the changes.
-    History,
-    /// The handler records each item.
-    Handler,
-    /// The dispatcher records the name of the API, which is meant for brokers.
-    Dispatcher,
-}
-
-/// The match has no default, so a new API does not compile until it is listed.
-#[rustfmt::skip]
-fn audit_source(key: ApiKey) -> AuditSource {
-    match key {
-        ApiKey::AlterReplicaLogDirs | ApiKey::AlterShareGroupOffsets | ApiKey::DeleteGroups
-        | ApiKey::DeleteRecords | ApiKey::DeleteShareGroupOffsets | ApiKey::OffsetCommit
-        | ApiKey::InitProducerId | ApiKey::OffsetDelete | ApiKey::WriteTxnMarkers => AuditSource::Handler,
-        ApiKey::DeleteShareGroupState | ApiKey::InitializeShareGroupState => AuditSource::Dispatcher,
-        ApiKey::AlterClientQuotas | ApiKey::AlterConfigs | ApiKey::AlterPartitionReassignments
-        | ApiKey::AlterUserScramCredentials | ApiKey::CreateAcls | ApiKey::CreatePartitions
-        | ApiKey::CreateTopics | ApiKey::DeleteAcls | ApiKey::DeleteTopics | ApiKey::ElectLeaders
-        | ApiKey::IncrementalAlterConfigs | ApiKey::Metadata | ApiKey::StreamsGroupHeartbeat
-        | ApiKey::UnregisterBroker | ApiKey::UpdateFeatures => AuditSource::History,
-        ApiKey::AddOffsetsToTxn | ApiKey::AddPartitionsToTxn | ApiKey::ApiVersions
-        | ApiKey::ConsumerGroupDescribe | ApiKey::ConsumerGroupHeartbeat | ApiKey::DescribeAcls
-        | ApiKey::DescribeClientQuotas | ApiKey::DescribeCluster | ApiKey::DescribeConfigs
-        | ApiKey::DescribeGroups | ApiKey::DescribeLogDirs | ApiKey::DescribeProducers
-        | ApiKey::DescribeQuorum | ApiKey::DescribeShareGroupOffsets | ApiKey::DescribeTopicPartitions
-        | ApiKey::DescribeTransactions | ApiKey::DescribeUserScramCredentials | ApiKey::EndTxn
-        | ApiKey::Fetch | ApiKey::FindCoordinator | ApiKey::Heartbeat
-        | ApiKey::JoinGroup | ApiKey::LeaveGroup | ApiKey::ListConfigResources | ApiKey::ListGroups
-        | ApiKey::ListOffsets | ApiKey::ListPartitionReassignments | ApiKey::ListTransactions
-        | ApiKey::OffsetFetch | ApiKey::OffsetForLeaderEpoch | ApiKey::Produce
-        | ApiKey::ReadShareGroupState | ApiKey::ReadShareGroupStateSummary | ApiKey::SaslAuthenticate
-        | ApiKey::SaslHandshake | ApiKey::ShareAcknowledge | ApiKey::ShareFetch
-        | ApiKey::ShareGroupDescribe | ApiKey::ShareGroupHeartbeat | ApiKey::StreamsGroupDescribe
-        | ApiKey::StreamsGroupTopologyDescriptionUpdate | ApiKey::SyncGroup
-        | ApiKey::TxnOffsetCommit | ApiKey::WriteShareGroupState => AuditSource::Unneeded,
-    }
-}
-
 impl RequestContext {
-    /// Records an allowed request whose handler does not record it.
-    pub(crate) fn audit_request(&self) {
-        if audit_source(self.header.key) == AuditSource::Dispatcher {
-            self.server.authorizer().record_change(&self.client.session, self.header.key.name(), false);
-        }
-    }
-
     /// Begins the entry for one item of the request, before the item takes effect.
     pub(crate) fn audit(&self, item: impl fmt::Display) -> AuditedItem<'_> {
         let is_needed = self.server.authorizer().audits(&self.client.session);

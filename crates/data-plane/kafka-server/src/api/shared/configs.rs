@@ -315,9 +315,8 @@ impl RequestContext {
         let removed = own.keys().filter(|name| !new.contains_key(*name));
         let mut configs: BTreeMap<String, Option<String>> =
             removed.map(|name| (name.clone(), None)).collect_tree();
-        // A user takes over the dead letters of a group by setting the same topic again.
-        let takes_over =
-            |name: &str| name == group_config::ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name() && is_named(name);
+        // A user becomes the owner of a group's target topic by naming it again.
+        let takes_over = |name: &str| group_config::names_target_topic(name) && is_named(name);
         let changed = new.iter().filter(|(name, value)| own.get(*name) != Some(value) || takes_over(name));
         configs.extend(changed.map(|(name, value)| (name.clone(), Some(value.clone()))));
         let is_registered = |id: &BrokerId| self.server.image.read(|state| state.broker(*id).is_some());

@@ -17,7 +17,7 @@ use kafka_wire::{
     frame::{Frame, Piece},
 };
 use metadata_client::{Call, CallError};
-use record_service::clients::{ClientIdentity, ConnectionInfo};
+use record_service::clients::{BrokerEvidence, ClientIdentity, ConnectionInfo};
 use replica_manager::replication::FollowerHandshake;
 use runtime::{StopSignal, budget::Reservation, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
@@ -216,6 +216,10 @@ impl RequestContext {
     /// Sends a call to the metadata nodes on behalf of the client's user.
     pub(crate) async fn call_controller<T: DeserializeOwned>(&self, call: Call<T>) -> Result<T, CallError> {
         self.server.call_controller(&self.client.session, call).await
+    }
+
+    pub(crate) fn is_from_broker(&self) -> bool {
+        BrokerEvidence::of(&self.server.settings.security).is_broker(&self.client.session, self.client_id())
     }
 
     pub(crate) fn version(&self) -> i16 {

@@ -1,8 +1,8 @@
 //! Authorized operations (KIP-430) as sets of Kafka's `AclOperation`. Bit N stands for the
 //! operation with code N.
 //!
-//! Handlers return all operations on a resource. `rights` then removes those that the client may
-//! not perform.
+//! Handlers return all operations on a resource. The permission check then removes those that the
+//! client may not perform.
 
 const READ: i32 = 1 << 3;
 const WRITE: i32 = 1 << 4;

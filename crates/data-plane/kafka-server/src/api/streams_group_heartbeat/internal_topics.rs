@@ -13,9 +13,8 @@ use kafka_wire::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
 use crate::api::{
-    RequestContext,
     create_topics::{self, NewTopic},
-    shared::request_items::run_concurrently,
+    shared::{RequestContext, request_items::run_concurrently},
 };
 
 /// The time limit for an attempt. It is far below the session timeout.

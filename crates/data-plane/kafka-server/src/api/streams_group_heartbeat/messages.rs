@@ -10,7 +10,7 @@ use kafka_wire::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat as wire,
 };
 
-use crate::api::RequestContext;
+use crate::api::shared::RequestContext;
 
 /// First version whose clients know the status for missing client tags (KAFKA-20744).
 const MISSING_CLIENT_TAGS_SINCE: i16 = 1;

@@ -73,7 +73,7 @@ fn respond_at(
         ..FetchableTopicResponse::default()
     });
     let mut response = FetchResponse { responses: topics.collect(), ..FetchResponse::default() };
-    context.finish(sessions, &request, &mut response, now);
+    sessions.finish(context, &request, &mut response, now);
     let sent = response.responses.iter().flat_map(|topic| &topic.partitions);
     Ok((response.session_id, sent.map(|data| data.partition_index).collect()))
 }
@@ -118,7 +118,7 @@ fn requests_that_do_not_continue_a_session_are_rejected() {
     let (none, sent) = respond(&sessions, request(other, -1, &[(0, 0)]), |_| 0, &[]).unwrap();
     assert_eq!((none, sent), (0, vec![0]));
     assert_eq!(reject(request(other, 1, &[]), VERSION), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
-    assert_eq!(sessions.metrics.sessions.get(), 0);
+    assert_eq!(sessions.lock().sessions.len(), 0);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn end_of_an_error_is_reported() {
     let topic_id = Uuid::from_u128(1);
     let topic = FetchableTopicResponse { topic_id, partitions: vec![data], ..Default::default() };
     let mut response = FetchResponse { responses: vec![topic], ..FetchResponse::default() };
-    context.finish(&sessions, &next, &mut response, Instant::now());
+    sessions.finish(context, &next, &mut response, Instant::now());
     assert_eq!(response.responses.len(), 1);
     assert_eq!(respond(&sessions, request(id, 2, &[]), |_| 4, &[]), Ok((id, vec![0])));
     assert_eq!(respond(&sessions, request(id, 3, &[]), |_| 4, &[]), Ok((id, vec![])));
@@ -214,5 +214,5 @@ fn more_important_sessions_evict_others() {
     advance(21);
     assert!(create(1) > 0);
     assert!(continues(third, 2) && !continues(second, 3));
-    assert_eq!(sessions.metrics.partitions.get(), 3);
+    assert_eq!(sessions.lock().partitions, 3);
 }

@@ -8,10 +8,9 @@ use commit_log::disk::{
 };
 use common::{ClusterId, Offset, PartitionId, Topic};
 use metadata_cache::image::MetadataImage;
-use prometheus_client::{encoding::text::encode, registry::Registry};
 use record_batch::BatchBuilder;
 use replica::Acks;
-use runtime::worst_cases::SERIES_MAX;
+use runtime::{metrics::Scrape, worst_cases::SERIES_MAX};
 
 use super::*;
 use crate::testing::{flush, leader};
@@ -59,11 +58,9 @@ fn append_to(partition: Arc<Partition>) -> Arc<Partition> {
 }
 
 fn scrape(task: &MaintenanceTask) -> String {
-    let mut registry = Registry::default();
-    let mut text = String::new();
-    registry.register_collector(Box::new(PartitionCollector(task.partitions.clone())));
-    encode(&mut text, &registry).unwrap();
-    text
+    let mut scrape = Scrape::default();
+    task.metrics.write_metrics(&mut scrape);
+    scrape.finish()
 }
 
 #[test]

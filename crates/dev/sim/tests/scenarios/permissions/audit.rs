@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use access::{Operation, ResourceType};
 use http::Method;
-use http_api::{audited_routes::is_audited, paths, rights};
+use http_api::{
+    route::{Audit, Server},
+    routes,
+};
 use kafka_client::{
     ClusterOptions, CommittedOffset, NewRecord, ProducerOptions, TopicPartition, TransactionOptions,
     TransactionalProducer,
@@ -92,7 +95,7 @@ fn each_route_that_deletes_or_redirects_has_an_entry() {
         let read_only = serde_json::from_value(json!({"configs": {"read.only": "true"}})).unwrap();
         cluster.call(api::alter_topic("copy", &read_only)).await;
         let mut expected = BTreeSet::new();
-        let mut tested = BTreeSet::from([("POST", paths::AUDIT)]);
+        let mut tested = vec![&routes::APPEND_AUDIT];
         for (method, path, body, facts) in rest_requests() {
             let url = format!("{}/api/v1/{path}", broker.url());
             let mut request = HttpRequest::new(Method::from_bytes(method.as_bytes()).unwrap(), url);
@@ -101,18 +104,15 @@ fn each_route_that_deletes_or_redirects_has_an_entry() {
             assert!(response.status.is_success(), "{method} {path}: {:?}", response.body);
             let Some(facts) = facts else { continue };
             let path = format!("/api/v1/{}", path.split('?').next().unwrap());
-            tested.insert((method, rights::find_request(method, &path).unwrap().0));
+            tested.push(routes::find(method, &path).unwrap());
             expected.insert(format!("{method} {path}{facts}"));
         }
         assert_eq!(broker.delete("/api/v1/queues/unknown").await.status, 404);
         assert_eq!(entries(&broker, "DATA_CHANGE").await, expected);
 
-        let document: Value = broker.get(paths::OPENAPI).await.json().unwrap();
-        for (template, operations) in document["paths"].as_object().unwrap() {
-            for method in operations.as_object().unwrap().keys().map(|method| method.to_uppercase()) {
-                let needs_entry = method == "DELETE" || is_audited(&method, template);
-                assert_eq!(tested.contains(&(&method, template)), needs_entry, "{method} {template}");
-            }
+        for route in routes::all().filter(|route| route.server == Server::Broker) {
+            let needs_entry = route.method == "DELETE" || route.audit == Audit::Request;
+            assert_eq!(tested.contains(&route), needs_entry, "{route}");
         }
     });
 }

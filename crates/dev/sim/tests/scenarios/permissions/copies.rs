@@ -85,6 +85,30 @@ fn a_later_deny_applies_to_dead_letters_and_delay_topics() {
 }
 
 #[test]
+fn the_source_of_a_copy_is_recorded_while_permissions_are_off() {
+    scenario(async |cluster| {
+        let broker = crate::support::kafka::start(cluster, &[]).await;
+        create_topic(cluster, "payroll", 1, &[101]).await;
+        let id = TopicId(id_of_topic(cluster, "payroll").await);
+        delete_topic(cluster, "payroll").await;
+        let request = RestoreTopicRequest { topic_name: Some("old".into()), force: false };
+        cluster.call(api::restore_topic(id, &request)).await;
+        wait_for_metadata(cluster, &broker).await;
+        let records = json!({"records": [{"value": "salary"}]});
+        assert_eq!(broker.post("/api/v1/topics/old/records", &records).await.status, 200);
+        let polled = post_to_group(&broker, "poll", json!({"topics": ["old"], "maxWaitMs": 20_000})).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        eventually("the topic exists", async || find_topic(cluster, "dlq.g").await.is_some()).await;
+
+        let acls = cluster.call(api::acls(&AclFilter::default())).await.acls;
+        let mut sources: Vec<_> =
+            acls.iter().map(|acl| (&*acl.resource_name, acl.source_topic().unwrap())).collect();
+        sources.sort_unstable();
+        assert_eq!(sources, [("dlq.g", "old"), ("dlq.g", "payroll"), ("old", "payroll")]);
+    });
+}
+
+#[test]
 fn a_deny_reaches_the_start_of_a_chain_of_delay_topics() {
     scenario(async |cluster| {
         let broker = start_with_wildcards(cluster).await;

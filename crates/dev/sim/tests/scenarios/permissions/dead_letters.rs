@@ -12,7 +12,7 @@ use kafka_wire::{
 };
 use metadata_client::api;
 use serde_json::{Value, json};
-use sim::{scenario, sleep_ms};
+use sim::{SimCluster, scenario, sleep_ms};
 
 use super::{
     add_alice, alter_acls,
@@ -26,7 +26,7 @@ use crate::{
         BrokerFixture,
         groups::{post_to_group, set_group_config, set_group_config_with},
         kafka::Client,
-        metadata::find_topic,
+        metadata::{create_topic, find_topic},
     },
 };
 
@@ -128,5 +128,51 @@ fn a_reader_cannot_finish_records_without_a_lease() {
         let broker = start(cluster).await;
         let finish = json!({"finish": {"topic": "orders", "partition": 0, "ranges": [[0, 9]]}});
         assert_eq!(broker.post("/api/v1/groups/ci/partitions", &finish).await.status, 403);
+    });
+}
+
+async fn hide_topic(cluster: &SimCluster, broker: &BrokerFixture, name: &str) {
+    let all = rule("*", Operation::All, ResourceType::Topic, name);
+    alter_acls(cluster, vec![AclBinding { permission: Permission::Deny, ..all }], None).await;
+    wait_for_metadata(cluster, broker).await;
+}
+
+#[test]
+fn the_reason_for_blocked_dead_letters_names_no_hidden_topic() {
+    scenario(async |cluster| {
+        let broker = start_with_wildcards(cluster).await;
+        set_group_config(&broker, TOPIC_SETTING, "missing").await;
+        let polled = post_to_group(&broker, "poll", write_salary(&broker).await).await;
+        post_to_group(&broker, "ack", json!({"lease": polled["lease"], "reject": true})).await;
+        deny_payroll(cluster).await;
+        wait_for_metadata(cluster, &broker).await;
+        set_group_config(&broker, TOPIC_SETTING, "").await;
+        wait_until_blocked(&broker, "g", "payroll").await;
+
+        hide_topic(cluster, &broker, "payroll").await;
+        for response in [broker.get("/api/v1/groups/g").await, broker.delete("/api/v1/groups/g").await] {
+            let text = String::from_utf8_lossy(&response.body);
+            assert!(text.contains("dead letters") && !text.contains("payroll"), "{text}");
+        }
+    });
+}
+
+#[test]
+fn a_hidden_topic_without_a_leader_does_not_fail_a_reset() {
+    scenario(async |cluster| {
+        let broker = start_with_wildcards(cluster).await;
+        let first = json!({"to": "earliest", "topics": [{"topic": "payroll"}], "dryRun": false});
+        post_to_group(&broker, "offsets", first).await;
+        cluster.start_brokers(&[102], &[]).await;
+        create_topic(cluster, "secret", 1, &[102]).await;
+        wait_for_metadata(cluster, &broker).await;
+        let second = json!({"to": "earliest", "topics": [{"topic": "secret"}], "dryRun": false});
+        post_to_group(&broker, "offsets", second).await;
+
+        hide_topic(cluster, &broker, "secret").await;
+        BrokerFixture::of(cluster, 102).stop().await;
+        let plan =
+            post_to_group(&broker, "offsets", json!({"to": "earliest", "dryRun": true})).await.to_string();
+        assert!(plan.contains("payroll") && !plan.contains("secret"), "{plan}");
     });
 }

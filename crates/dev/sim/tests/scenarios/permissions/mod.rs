@@ -5,6 +5,7 @@ mod copies;
 mod dead_letters;
 mod job_owners;
 mod neighbors;
+mod producer_ids;
 mod streams_groups;
 mod transactions;
 
@@ -16,8 +17,8 @@ use common::{ListenerName, SecurityProtocol};
 use http::Method;
 use http_api::{
     acls::AlterAclsRequest,
-    paths,
-    rights::{self, Right},
+    rights::Right,
+    routes,
     users::{Password, SetPasswordRequest},
 };
 use kafka_wire::{
@@ -320,17 +321,16 @@ fn a_bulk_write_ends_with_the_permission() {
 fn each_rest_request_needs_a_permission() {
     scenario(async |cluster| {
         let broker = start(cluster).await;
-        let document: serde_json::Value = broker.get(paths::OPENAPI).await.json().unwrap();
+        let document: serde_json::Value = broker.get(routes::OPENAPI.path).await.json().unwrap();
         let client = HttpClient::default();
         for (template, operations) in document["paths"].as_object().unwrap() {
             let path = template.split('/').map(|part| if part.starts_with('{') { "1" } else { part });
             let url = format!("{}{}", broker.url(), path.collect::<Vec<_>>().join("/"));
             for method in operations.as_object().unwrap().keys() {
                 let method = Method::from_bytes(method.to_uppercase().as_bytes()).unwrap();
-                let right = rights::find(method.as_str(), template);
-                let right = right.unwrap_or_else(|| panic!("{method} {template} is missing in `RIGHTS`"));
+                let right = routes::find(method.as_str(), template).unwrap().right;
                 let status = client.send(HttpRequest::new(method.clone(), &url)).await.unwrap().status;
-                let is_open = matches!(right, Right::Anyone | Right::Contents);
+                let is_open = matches!(right, Right::Anyone | Right::Contents(_));
                 assert_eq!(status == 401, !is_open, "{method} {template}: {status}");
             }
         }

@@ -1,7 +1,7 @@
 //! Permissions for transactions. All requests are refused before they reach a coordinator.
 
 use access::{Operation, ResourceType};
-use http_api::paths;
+use http_api::routes;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -103,7 +103,7 @@ fn transactions_need_permissions() {
         assert_eq!(refused.markers[0].topics[0].partitions[0].error_code, CLUSTER_DENIED);
 
         let topics = json!([{"topic": "orders", "records": [{"value": "a"}]}]);
-        let refused = broker.post(paths::TRANSACTIONS, &json!({"topics": topics})).await;
+        let refused = broker.post(routes::WRITE_TRANSACTION.path, &json!({"topics": topics})).await;
         assert_eq!(refused.status, 403);
         assert_eq!(refused.json::<Value>().unwrap()["code"], "PERMISSION_DENIED");
     });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use broker::Settings;
-use http_api::{Readiness, StorageStatus, paths};
+use http_api::{Readiness, StorageStatus, routes};
 use kafka_client::{Address, Cluster, ClusterOptions};
 use kafka_wire::Request;
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, HttpResponse};
@@ -17,11 +17,10 @@ pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Returns the settings of broker 101 with a single heartbeat at the start. The controller fences
 /// it, and then sends it no further pushes.
 pub(crate) fn without_heartbeats(cluster: &SimCluster) -> Settings {
-    Settings {
-        heartbeat_interval: WAIT_TIMEOUT * 2,
-        session_timeout: WAIT_TIMEOUT * 10,
-        ..cluster.broker_settings(101, &[])
-    }
+    let mut settings = cluster.broker_settings(101, &[]);
+    settings.timings.heartbeat = WAIT_TIMEOUT * 2;
+    settings.timings.session_timeout = WAIT_TIMEOUT * 10;
+    settings
 }
 
 /// Sends requests to a broker.
@@ -49,7 +48,7 @@ impl BrokerFixture {
         let id = u16::try_from(settings.broker_id.0).unwrap();
         cluster.launch_broker(settings).await;
         let broker = Self::of(cluster, id);
-        let livez = HttpRequest::get(format!("{}{}", cluster.url(id), paths::LIVEZ));
+        let livez = HttpRequest::get(format!("{}{}", cluster.url(id), routes::LIVEZ.path));
         eventually("the broker responds", async || broker.http.send(livez.clone()).await.is_ok()).await;
         broker
     }
@@ -104,7 +103,7 @@ impl BrokerFixture {
     }
 
     pub(crate) async fn status(&self) -> StorageStatus {
-        self.get(paths::STORAGE_STATUS).await.json().unwrap()
+        self.get(routes::STORAGE_STATUS.path).await.json().unwrap()
     }
 
     pub(crate) async fn readiness(&self) -> Readiness {

@@ -8,7 +8,7 @@ use std::{
 
 use access::{AclBinding, PatternType, Permission, binding::WILDCARD};
 use common::{ClusterMember, NodeName};
-use http_api::paths;
+use http_api::routes;
 use kafka_client::Address;
 use kafka_wire::{
     ErrorCode,
@@ -19,7 +19,7 @@ use kafka_wire::{
     },
 };
 use lab::attack::{Attacker, Port};
-use local_cluster::ClusterSpec;
+use local_cluster::{ClusterSpec, LocalCluster};
 use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, eventually};
@@ -62,7 +62,7 @@ pub(super) type Tokens = BTreeMap<Grants, Token>;
 /// A secure cluster with one metadata node and one broker. The resources of [`EXISTING`] exist.
 pub(super) struct SecureCluster {
     cluster: Cluster,
-    administrator: Tls,
+    administrator: Arc<Tls>,
     others: Arc<Tls>,
 }
 
@@ -80,7 +80,7 @@ impl SecureCluster {
         })
         .await;
         let directory = Path::new(&cluster.config().security.directory);
-        let administrator = Tls::load(SecurityMode::Required, directory, None).unwrap();
+        let administrator = Arc::new(Tls::load(SecurityMode::Required, directory, None).unwrap());
         // A directory without the certificate of the administrator.
         let certificates = tempfile::tempdir().unwrap();
         std::fs::copy(directory.join("ca.crt"), certificates.path().join("ca.crt")).unwrap();
@@ -123,8 +123,15 @@ impl SecureCluster {
 
     async fn create_kafka_resources(&self, names: Names) {
         let topic = json!({"topicName": names.topic, "numPartitions": 1, "replicationFactor": 1});
-        let (status, body) =
-            self.send(self.metadata_port(), Sender::Administrator, "POST", paths::TOPICS, Some(&topic)).await;
+        let (status, body) = self
+            .send(
+                self.metadata_port(),
+                Sender::Administrator,
+                "POST",
+                routes::CREATE_TOPIC.path,
+                Some(&topic),
+            )
+            .await;
         assert_eq!(status, 201, "{body}");
         let mut clients = Vec::new();
         for broker in &self.cluster.config().brokers {
@@ -170,13 +177,13 @@ impl SecureCluster {
     async fn create_queue_and_key(&self, names: Names) {
         let port = self.broker_port();
         let sender = Sender::Administrator;
-        let queue = paths::queue(names.topic);
+        let queue = routes::DESCRIBE_QUEUE.path_with(&[&names.topic]);
         let value = json!({"value": true});
-        let key = format!("{}/{}", paths::KV_KEYS, names.key);
+        let key = format!("{}/{}", routes::LIST_KEYS.path, names.key);
         eventually("the queue and the key exist", DEADLINE, async || {
             for (method, path, body) in [
                 ("PUT", queue.as_str(), None),
-                ("GET", paths::QUEUES, None),
+                ("GET", routes::LIST_QUEUES.path, None),
                 ("PUT", key.as_str(), Some(&value)),
             ] {
                 let (status, body) = self.send(port, sender, method, path, body).await;
@@ -190,7 +197,7 @@ impl SecureCluster {
     }
 
     pub(super) async fn topic_id(&self) -> Uuid {
-        let path = paths::topic(EXISTING.topic);
+        let path = routes::GET_TOPIC.path_with(&[&EXISTING.topic]);
         let topic = self.send(self.metadata_port(), Sender::Administrator, "GET", &path, None).await;
         let topic: Value = serde_json::from_str(&topic.1).unwrap();
         topic["topicId"].as_str().unwrap_or_else(|| panic!("{topic}")).parse().unwrap()
@@ -219,7 +226,7 @@ impl SecureCluster {
         body: Option<&Value>,
     ) -> String {
         let (tls, login) = match sender {
-            Sender::Administrator => (&self.administrator, String::new()),
+            Sender::Administrator => (&*self.administrator, String::new()),
             Sender::Anonymous => (&*self.others, String::new()),
             Sender::User(token) => (&*self.others, format!("authorization: Bearer {}\r\n", token.token)),
         };
@@ -248,6 +255,15 @@ impl SecureCluster {
     pub(super) fn attacker(&self, token: Option<&Token>) -> Attacker {
         let login = token.map(|it| PasswordLogin { user: it.user.clone(), password: it.token.clone() });
         Attacker { tls: Some(Arc::clone(&self.others)), login }
+    }
+
+    /// Returns such a client for the super user.
+    pub(super) fn super_user(&self) -> Attacker {
+        Attacker { tls: Some(Arc::clone(&self.administrator)), login: None }
+    }
+
+    pub(super) fn local(&mut self) -> &LocalCluster {
+        self.cluster.local()
     }
 
     pub(super) fn address(&self, port: Port) -> Address {
@@ -285,13 +301,14 @@ impl SecureCluster {
         // The size of a request is limited.
         for acls in acls.chunks(100) {
             let body = json!({"add": acls});
-            let added = self.send(port, Sender::Administrator, "POST", paths::ACLS, Some(&body)).await;
+            let added =
+                self.send(port, Sender::Administrator, "POST", routes::ALTER_ACLS.path, Some(&body)).await;
             assert_eq!(added.0, 200, "{}", added.1);
         }
         let mut tokens = Tokens::new();
         let mut version = 0;
         for (user, grants) in users {
-            let path = paths::user_tokens(&user);
+            let path = routes::CREATE_TOKEN.path_with(&[&user]);
             let body = json!({"name": "matrix"});
             let (_, created) = self.send(port, Sender::Administrator, "POST", &path, Some(&body)).await;
             let created: Value = serde_json::from_str(&created).unwrap();
@@ -301,7 +318,7 @@ impl SecureCluster {
         }
         for port in self.broker_ports() {
             eventually("the broker knows all users", DEADLINE, async || {
-                let status = self.send(port, Sender::Administrator, "GET", paths::STORAGE_STATUS, None);
+                let status = self.send(port, Sender::Administrator, "GET", routes::STORAGE_STATUS.path, None);
                 let status: Value = serde_json::from_str(&status.await.1).unwrap();
                 let known = status["metadataVersion"].as_u64().unwrap();
                 if known >= version { Ok(()) } else { Err(format!("version {known} instead of {version}")) }

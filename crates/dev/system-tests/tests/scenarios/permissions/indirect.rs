@@ -4,7 +4,7 @@ use access::{
     Operation::{AlterConfigs, Read, Write},
     ResourceType::{Group, Topic},
 };
-use http_api::paths;
+use http_api::routes;
 use kafka_wire::{
     ErrorCode,
     messages::{
@@ -45,7 +45,7 @@ async fn brokers_do_not_lend_their_permissions() {
 
 /// The metadata node cannot verify the proof of a broker that is new or was removed.
 async fn forward_without_a_registration(cluster: &SecureCluster) {
-    let path = format!("{}/{}", paths::KV_KEYS, EXISTING.key);
+    let path = format!("{}/{}", routes::LIST_KEYS.path, EXISTING.key);
     assert_eq!(cluster.get_as_broker("", &path).await.0, 200);
     let (status, body) = cluster.get_as_broker("x-on-behalf-of: 10.0.0.7 User:eve\r\n", &path).await;
     assert_eq!(status, 503, "{body}");
@@ -55,7 +55,7 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
     let mut client = cluster.log_in(token).await;
     let denied = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     for (topic, status, code) in [("dlq.billing", 403, denied), (DEAD_LETTERS, 200, ErrorCode::NONE)] {
-        let path = paths::group_configs(GROUP);
+        let path = routes::GET_GROUP_CONFIGS.path_with(&[&GROUP]);
         let body = json!({"configs": {SETTING: topic}});
         let sent = cluster.send(cluster.metadata_port(), Sender::User(token), "PATCH", &path, Some(&body));
         assert_eq!(sent.await.0, status, "{topic}");
@@ -82,8 +82,8 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
 
     // The owner of the topic is stored, but clients neither see nor change it as a setting.
     let port = cluster.metadata_port();
-    let path = paths::group_configs(GROUP);
-    let (_, image) = cluster.send(port, Sender::Administrator, "GET", paths::CLUSTER, None).await;
+    let path = routes::GET_GROUP_CONFIGS.path_with(&[&GROUP]);
+    let (_, image) = cluster.send(port, Sender::Administrator, "GET", routes::GET_CLUSTER.path, None).await;
     let (_, configs) = cluster.send(port, Sender::Administrator, "GET", &path, None).await;
     assert!(image.contains(OWNER) && !configs.contains(OWNER), "{image} {configs}");
     let forged = json!({"configs": {OWNER: null}});
@@ -94,7 +94,10 @@ async fn choose_a_dead_letter_topic(cluster: &SecureCluster, token: &Token) {
 async fn redrive_a_forged_dead_letter(cluster: &SecureCluster, token: &Token) {
     let topic = json!({"topicName": DEAD_LETTERS, "numPartitions": 1, "replicationFactor": 1});
     let port = cluster.metadata_port();
-    assert_eq!(cluster.send(port, Sender::Administrator, "POST", paths::TOPICS, Some(&topic)).await.0, 201);
+    assert_eq!(
+        cluster.send(port, Sender::Administrator, "POST", routes::CREATE_TOPIC.path, Some(&topic)).await.0,
+        201
+    );
     let post = async |path: String, body: Value, expected: u16| {
         eventually("the broker accepts the request", DEADLINE, async || {
             let sent = cluster.send(cluster.broker_port(), Sender::User(token), "POST", &path, Some(&body));
@@ -103,10 +106,16 @@ async fn redrive_a_forged_dead_letter(cluster: &SecureCluster, token: &Token) {
         })
         .await
     };
-    post(paths::records(EXISTING.topic), json!({"records": [{"value": "pay"}]}), 200).await;
+    post(routes::PRODUCE.path_with(&[&EXISTING.topic]), json!({"records": [{"value": "pay"}]}), 200).await;
     let headers = [("topic", EXISTING.topic), ("partition", "0"), ("offset", "0"), ("group", GROUP)];
     let headers = headers.map(|(name, value)| json!({"key": format!("__dlq.errors.{name}"), "value": value}));
-    post(paths::records(DEAD_LETTERS), json!({"records": [{"value": null, "headers": headers}]}), 200).await;
-    let response = post(paths::group_redrive(GROUP), json!({"dryRun": false}), 409).await;
+    post(
+        routes::PRODUCE.path_with(&[&DEAD_LETTERS]),
+        json!({"records": [{"value": null, "headers": headers}]}),
+        200,
+    )
+    .await;
+    let response =
+        post(routes::REDRIVE_DEAD_LETTERS.path_with(&[&GROUP]), json!({"dryRun": false}), 409).await;
     assert!(response.contains("you lack the permission for Read on topic `orders`"), "{response}");
 }

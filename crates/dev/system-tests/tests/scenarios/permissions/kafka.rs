@@ -1,4 +1,5 @@
-//! A request for each Kafka API, with the permissions that it needs.
+//! Kafka requests with the permissions that they need, independent of the rows of their APIs.
+//! `kafka_attacks` covers each API, but only its usual form and only with wildcards.
 
 use std::collections::BTreeMap;
 
@@ -163,11 +164,6 @@ impl Case {
 
 /// Sends each request as all its users. Returns the differences from the expected results.
 pub(super) async fn check(cluster: &SecureCluster, cases: &[Case], tokens: &Tokens) -> Vec<String> {
-    for api in kafka_wire::registry::all() {
-        // Each login sends SaslAuthenticate.
-        let is_known = api.key == ApiKey::SaslAuthenticate || cases.iter().any(|case| case.key == api.key);
-        assert!(is_known, "{} is missing in the permission matrix", api.key.name());
-    }
     let mut deviations = Vec::new();
     for (case, missing) in cases.iter().zip(self::cases(MISSING)) {
         let name = format!("{} version {}", case.key.name(), case.version);

@@ -12,7 +12,11 @@
 mod cluster;
 mod indirect;
 mod kafka;
+mod kafka_attacks;
+mod memory_shares;
 mod rest;
+mod rest_attacks;
+mod schema_memory;
 mod schemas;
 mod share_groups;
 mod streams_groups;

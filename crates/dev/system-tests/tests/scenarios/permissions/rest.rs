@@ -8,8 +8,10 @@ use access::{
     binding::{CLUSTER_NAME, WILDCARD},
 };
 use http_api::{
-    paths,
-    rights::{self, Right},
+    ProcessRole,
+    rights::{Items, Right},
+    route::Server,
+    routes,
 };
 use serde_json::{Value, json};
 
@@ -39,12 +41,12 @@ pub(super) struct Case {
     body: Option<Value>,
 }
 
-/// Returns all requests in `RIGHTS`, for each process that serves them.
+/// Returns all routes but those of the registry, for each process that serves them.
 pub(super) async fn cases(cluster: &SecureCluster) -> Vec<Case> {
     let ports = [cluster.metadata_port(), cluster.broker_port()];
     let mut described = BTreeSet::new();
     for port in ports {
-        let (_, document) = cluster.send(port, Sender::Anonymous, "GET", paths::OPENAPI, None).await;
+        let (_, document) = cluster.send(port, Sender::Anonymous, "GET", routes::OPENAPI.path, None).await;
         let document: Value = serde_json::from_str(&document).unwrap();
         for (template, operations) in document["paths"].as_object().unwrap() {
             for method in operations.as_object().unwrap().keys() {
@@ -53,18 +55,16 @@ pub(super) async fn cases(cluster: &SecureCluster) -> Vec<Case> {
         }
     }
     let mut cases = Vec::new();
-    for (method, template, right) in rights::RIGHTS {
-        // The description of a broker contains neither itself nor the key-value store.
-        let is_everywhere = *template == paths::OPENAPI || template.starts_with(paths::KV);
-        let known = cases.len();
-        for port in ports {
-            if described.remove(&(port, (*method).to_owned(), (*template).to_owned())) || is_everywhere {
-                cases.push(Case::new(port, method, template, *right));
-            }
+    for (port, role) in ports.into_iter().zip([ProcessRole::MetadataNode, ProcessRole::Broker]) {
+        for route in routes::all().filter(|it| it.server.includes(role) && it.server != Server::Registry) {
+            let is_described = described.remove(&(port, route.method.to_owned(), route.path.to_owned()));
+            let is_omitted =
+                matches!((route.server, role), (Server::Raft, _) | (Server::Both, ProcessRole::Broker));
+            assert_ne!(is_described, is_omitted, "{route} in the document of a {role:?}");
+            cases.push(Case::new(port, route.method, route.path, route.right));
         }
-        assert!(cases.len() > known, "no process describes {method} {template}");
     }
-    assert!(described.is_empty(), "missing in `RIGHTS`: {described:?}");
+    assert!(described.is_empty(), "without a row: {described:?}");
     cases
 }
 
@@ -86,7 +86,7 @@ impl Case {
                 operations.iter().map(|operation| (*operation, Topic, MISSING.topic)).collect()
             }
             // The response contains records of another topic.
-            Right::Group(operation) if template == paths::GROUP_DEAD => {
+            Right::Group(operation) if template == routes::LIST_DEAD_LETTERS.path => {
                 vec![(operation, Group, MISSING.group), (operation, Topic, "dlq.phantom")]
             }
             Right::Group(operation) => {
@@ -99,17 +99,17 @@ impl Case {
                 names = EXISTING;
                 if method == "GET" {
                     omitted = Some(EXISTING.key);
-                    let since = if template == paths::KV_CHANGES { "&since=0" } else { "" };
+                    let since = if template == routes::LIST_KEY_CHANGES.path { "&since=0" } else { "" };
                     query = format!("?prefix={}{since}", EXISTING.key);
                 }
                 vec![(operation, Key, EXISTING.key)]
             }
             // The server checks the names in the body.
-            Right::Contents => {
+            Right::Contents(items) => {
                 names = EXISTING;
-                let (needed, listed, content) = contents(method, template);
+                let (needed, listed, content) = contents(items);
                 (omitted, body) = (listed, content);
-                if template == paths::GROUPS {
+                if template == routes::LIST_GROUPS.path {
                     query = "?lag=true".to_owned();
                 }
                 needed
@@ -137,7 +137,7 @@ impl Case {
 
     /// Whether the response describes a group with its topics.
     pub(super) fn describes_group(&self) -> bool {
-        self.method == "GET" && self.template == paths::GROUP
+        self.method == "GET" && self.template == routes::GET_GROUP.path
     }
 
     pub(super) fn needed(&self) -> &[Grant] {
@@ -180,31 +180,31 @@ impl Case {
 /// The body of a request for a group that names a topic.
 fn topics_of_group(template: &str) -> Option<Value> {
     match template {
-        paths::GROUP_OFFSETS => {
+        path if path == routes::RESET_GROUP.path => {
             Some(json!({"to": "earliest", "topics": [{"topic": EXISTING.topic}], "dryRun": true}))
         }
-        paths::GROUP_POLL => Some(json!({"topics": [EXISTING.topic]})),
+        path if path == routes::POLL_GROUP.path => Some(json!({"topics": [EXISTING.topic]})),
         _ => None,
     }
 }
 
 /// Describes a request whose response depends on the permission for each item: the permissions that
 /// it needs, the name that the response omits without them, and the body.
-fn contents(method: &str, template: &str) -> (Vec<Grant>, Option<&'static str>, Option<Value>) {
+fn contents(items: Items) -> (Vec<Grant>, Option<&'static str>, Option<Value>) {
     let Names { topic, group, key, .. } = EXISTING;
-    match (method, template) {
-        ("GET", paths::TOPICS | paths::QUEUES) => (vec![(Describe, Topic, topic)], Some(topic), None),
-        ("GET", paths::GROUPS) => (vec![(Describe, Group, group)], Some(group), None),
-        ("POST", paths::KV_BATCH) => {
+    match items {
+        Items::Listed(Topic) => (vec![(Describe, Topic, topic)], Some(topic), None),
+        Items::Listed(Group) => (vec![(Describe, Group, group)], Some(group), None),
+        Items::Keys => {
             let operations = json!([{"get": {"key": key}}, {"put": {"key": key, "value": true}}]);
             (vec![(Read, Key, key), (Write, Key, key)], None, Some(json!({"do": operations})))
         }
-        ("POST", paths::TOPICS) => (vec![(Create, Topic, topic)], None, Some(json!({"topicName": topic}))),
-        ("POST", paths::TRANSACTIONS) => {
+        Items::NewTopic => (vec![(Create, Topic, topic)], None, Some(json!({"topicName": topic}))),
+        Items::WrittenTopics => {
             let records = json!({"topic": topic, "records": [{"value": "x"}]});
             (vec![(Write, Topic, topic)], None, Some(json!({"topics": [records]})))
         }
-        _ => panic!("{method} {template} is missing in the permission matrix"),
+        _ => panic!("{items:?} is missing in the permission matrix"),
     }
 }
 

@@ -2,13 +2,14 @@
 //! it once directly and once forwarded.
 
 use access::{
-    Operation::{self, AlterConfigs, Delete, DescribeConfigs, Read, Write},
+    Operation::{AlterConfigs, Read, Write},
     ResourceType::{Cluster, Subject, Topic},
     binding::CLUSTER_NAME,
 };
 use http_api::{
-    paths,
-    schemas::routes::{self, REGISTRY_RIGHTS},
+    rights::{Items, Right},
+    route::{Route, Server},
+    routes,
 };
 use serde_json::{Value, json};
 use testkit::{DEADLINE, eventually};
@@ -74,10 +75,15 @@ impl Registry {
         }
         let deny = |name| json!({"principal": "User:*", "resourceType": "SUBJECT", "resourceName": name, "operation": "READ", "permission": "DENY"});
         let denials = json!({"add": [deny("secret"), deny("salaries-value")]});
-        let added =
-            cluster.send(cluster.metadata_port(), Sender::Administrator, "POST", paths::ACLS, Some(&denials));
+        let added = cluster.send(
+            cluster.metadata_port(),
+            Sender::Administrator,
+            "POST",
+            routes::ALTER_ACLS.path,
+            Some(&denials),
+        );
         assert_eq!(added.await.0, 200);
-        let of_matrix = REGISTRY_RIGHTS.iter().flat_map(|(method, route, _)| matrix_users(method, route));
+        let of_matrix = rows().flat_map(matrix_users);
         let named =
             [PRODUCER, CONSUMER, OUTSIDER, SUBJECT_ADMINISTRATOR].map(|it| it.iter().copied().collect());
         let tokens = cluster.add_users(of_matrix.map(|(grants, _)| grants).chain(named).collect()).await;
@@ -107,27 +113,19 @@ impl Registry {
     }
 }
 
+fn rows() -> impl Iterator<Item = &'static Route> {
+    routes::all().filter(|route| route.server == Server::Registry)
+}
+
 /// Returns the users of a route, and whether they may send it.
-fn matrix_users(method: &str, route: &str) -> Vec<(Grants, bool)> {
-    let of_settings = if method == "GET" { DescribeConfigs } else { AlterConfigs };
-    let on_subject = |operation: Operation| vec![(operation, Subject, PLAIN)];
-    let needed = match (method, route) {
-        (
-            _,
-            routes::ROOT
-            | routes::ASSOCIATIONS
-            | routes::TYPES
-            | routes::CONTEXTS
-            | routes::SCHEMAS
-            | routes::SUBJECTS,
-        ) => Vec::new(),
-        (_, routes::CONFIG | routes::MODE | routes::CONTEXT | routes::IMPORT | routes::MIRROR) => {
-            vec![(of_settings, Cluster, CLUSTER_NAME)]
+fn matrix_users(route: &Route) -> Vec<(Grants, bool)> {
+    let needed = match route.right {
+        Right::Contents(Items::Listed(_)) => Vec::new(),
+        Right::Contents(Items::Subjects(operation)) => vec![(operation, Subject, PLAIN)],
+        Right::Contents(Items::Context(operation)) | Right::Cluster(operation) => {
+            vec![(operation, Cluster, CLUSTER_NAME)]
         }
-        (_, routes::SCOPE_CONFIG | routes::SCOPE_MODE) => on_subject(of_settings),
-        ("DELETE", _) => on_subject(Delete),
-        ("POST", routes::VERSIONS) => on_subject(Write),
-        _ => on_subject(Read),
+        other => panic!("{other:?} is missing in the permission matrix"),
     };
     users(&needed, &[]).into_iter().collect()
 }
@@ -142,6 +140,7 @@ async fn the_schema_registry_enforces_its_permissions() {
     references_are_authorized_as_resolved(&registry).await;
     each_route_needs_its_permission(&registry).await;
     changes_are_audited(&registry).await;
+    a_writer_cannot_read_inherited_metadata(&registry).await;
 }
 
 async fn topics_imply_read(registry: &Registry) {
@@ -264,19 +263,20 @@ async fn references_are_authorized_as_resolved(registry: &Registry) {
 async fn each_route_needs_its_permission(registry: &Registry) {
     let mut body = record("Other", "int", None);
     body["mode"] = json!("READWRITE");
-    for (method, route, _) in REGISTRY_RIGHTS {
-        let path = route.split('/').map(|part| match part {
+    for route in rows() {
+        let method = route.method;
+        let path = route.path.split('/').map(|part| match part {
             "{subject}" => PLAIN,
             "{guid}" => registry.guid.as_str(),
             _ if part.starts_with('{') => "1",
             _ => part,
         });
         let line = format!("{method} {}?permanent=true", path.collect::<Vec<_>>().join("/"));
-        let body = matches!(*method, "POST" | "PUT").then_some(&body);
+        let body = matches!(method, "POST" | "PUT").then_some(&body);
         for (status, error) in registry.send(Sender::Anonymous, &line, None).await {
             assert!(status == 401 && error.contains("\"error_code\":401"), "{line}: {status} {error}");
         }
-        for (grants, is_allowed) in matrix_users(method, route) {
+        for (grants, is_allowed) in matrix_users(route) {
             for (status, response) in
                 registry.send(Sender::User(&registry.tokens[&grants]), &line, body).await
             {
@@ -308,4 +308,16 @@ async fn changes_are_audited(registry: &Registry) {
     })
     .await;
     assert!(!log.contains("POST /compatibility") && !log.contains("POST /subjects/money\""), "{log}");
+}
+
+async fn a_writer_cannot_read_inherited_metadata(registry: &Registry) {
+    let line = format!("POST /subjects/{PLAIN}/versions");
+    let mut annotated = record("Plain", "int", None);
+    annotated["metadata"] = json!({"properties": {"key": "hunter2"}});
+    registry.send(Sender::Administrator, &line, Some(&annotated)).await;
+    let next = record("Plain", "long", None);
+    let written = registry.expect(&[(Write, Subject, PLAIN)], &line, Some(&next), 200).await;
+    let line = format!("GET /subjects/{PLAIN}/versions/3");
+    let read = registry.expect(&[(Read, Subject, PLAIN)], &line, None, 200).await;
+    assert!(read.contains("hunter2") && !written.contains("hunter2"), "{written}\n{read}");
 }

@@ -6,7 +6,7 @@ use std::{cell::RefCell, slice::Iter, time::Duration};
 use access::{Operation, ResourceType, binding::CLUSTER_NAME};
 use common::PartitionId;
 use futures_util::{FutureExt as _, future::join_all};
-use http_api::paths;
+use http_api::routes;
 use kafka_wire::messages::{
     OffsetCommitRequest,
     offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -106,7 +106,7 @@ async fn assert_served(cluster: &SecureCluster, token: &Token) {
     let error_code = cluster.log_in(token).await.call(8, &commit).await.topics[0].partitions[0].error_code;
     assert!(error_code.is_none(), "{error_code}");
     // A body of this size needs memory from the pool.
-    let path = paths::records(EXISTING.topic);
+    let path = routes::PRODUCE.path_with(&[&EXISTING.topic]);
     let body = json!({"records": [{"value": "x".repeat(20_000)}]});
     let (status, response) =
         cluster.send(cluster.broker_port(), Sender::User(token), "POST", &path, Some(&body)).await;
@@ -117,7 +117,10 @@ async fn assert_served(cluster: &SecureCluster, token: &Token) {
 /// at which to continue.
 async fn assert_huge_records_are_refused(cluster: &SecureCluster, token: &Token) {
     let read = async |offset: String| {
-        let path = format!("{}?offset={offset}", paths::partition_records(EXISTING.topic, PartitionId(0)));
+        let path = format!(
+            "{}?offset={offset}",
+            routes::READ_RECORDS.path_with(&[&EXISTING.topic, &PartitionId(0)])
+        );
         cluster.send(cluster.broker_port(), Sender::User(token), "GET", &path, None).await.1
     };
     let latest: serde_json::Value = serde_json::from_str(&read("latest".to_owned()).await).unwrap();
@@ -131,7 +134,7 @@ async fn assert_huge_records_are_refused(cluster: &SecureCluster, token: &Token)
 async fn set_record_validation(cluster: &SecureCluster, is_enabled: bool) {
     let body = json!({"configs": {"record.validation.enable": is_enabled.to_string()}});
     let port = cluster.metadata_port();
-    let path = paths::topic(EXISTING.topic);
+    let path = routes::GET_TOPIC.path_with(&[&EXISTING.topic]);
     let (status, response) = cluster.send(port, Sender::Administrator, "PATCH", &path, Some(&body)).await;
     assert_eq!(status, 200, "{response}");
 }

@@ -7,9 +7,12 @@ use common::topic_name::SCHEMA_REGISTRY_TOPIC;
 use futures_util::future::join_all;
 use http_api::{
     ErrorCode,
-    schemas::{REGISTRY_JSON, RegistryCode, RegistryQuery, SchemaRequest, VersionSelector, routes},
+    route::Server,
+    routes,
+    schemas::{REGISTRY_JSON, RegistryQuery},
 };
 use metadata_client::{RegistryClient, api};
+use registry::{RegistryCode, SchemaRequest, VersionSelector};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use testkit::{Cluster, DEADLINE, Storage, eventually};
@@ -111,7 +114,8 @@ async fn each_broker_serves_the_api_of_confluents_registry() {
 }
 
 async fn reads_create_no_topic(cluster: &Cluster, brokers: &Brokers) {
-    for (_, template, _) in routes::REGISTRY_RIGHTS.iter().filter(|(method, ..)| *method == "GET") {
+    for route in routes::all().filter(|route| route.server == Server::Registry && route.method == "GET") {
+        let template = route.path;
         let path: Vec<_> = template.split('/').map(|it| if it.starts_with('{') { "1" } else { it }).collect();
         let (status, body) = brokers.send(&format!("GET {}", path.join("/")), &Value::Null).await;
         assert!(status == 200 || body["error_code"].as_u64() > Some(40_400), "{template}: {body}");

@@ -6,6 +6,7 @@ use backup::{
     cut::Source,
 };
 use common::topic_name::SCHEMA_REGISTRY_TOPIC;
+use feature_state::BACKUP_FEATURES;
 use metadata_client::HttpClient;
 use object_storage::ObjectStorage;
 use serde_json::json;
@@ -91,7 +92,8 @@ async fn each_record_in_a_backup_has_its_schema() {
     };
     let back_up = async {
         loop {
-            let manifest = create(&source, &storage, &CreateOptions::default()).await.unwrap().manifest;
+            let manifest =
+                create(BACKUP_FEATURES, &source, &storage, &CreateOptions::default()).await.unwrap().manifest;
             let end = |topic| manifest.topic(topic).map_or(0, |topic| topic.partitions[0].end.0);
             // A registration writes the next id, the schema and the version.
             assert!(end(SCHEMA_REGISTRY_TOPIC) >= 3 * end("orders"), "{manifest:?}");

@@ -1,4 +1,4 @@
-//! Schemas move between two clusters with their ids. `crates/storage/backup/tests/registries.rs`
+//! Schemas move between two clusters with their ids. `tests/registries.rs` in `feature-state`
 //! tests the peculiarities of other registries.
 
 use metadata_client::{HttpClient, RegistryCallError, RegistryClient};

@@ -1,6 +1,7 @@
 //! `dmq up`: its output, its data, its exit codes and the end of its processes.
 
 mod background;
+mod console_failures;
 mod earlier_options;
 mod postgres_errors;
 mod security;

@@ -5,10 +5,10 @@ pub(crate) mod words;
 use std::{collections::BTreeMap, fmt::Write};
 
 use bytes::Bytes;
-use common::{Offset, TopicName};
+use common::{Offset, Token, TopicName};
 use coordinator::{
     CoordinatorConfig, GroupError, GroupId, GroupState, GroupType, InstanceId, MemberId, ProducerId, Reply,
-    Request, Token, Topics, Transaction,
+    Request, Topics, Transaction,
     api::{
         ConsumerGroupDescribe, ConsumerGroupDescription, ConsumerGroupHeartbeat, DeleteGroup, DescribeGroup,
         Heartbeat, JoinGroup, LeaveGroup, LeavingMember, ListGroups, OffsetCommit, OffsetCommitPartition,

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, path::Path};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures_util::future::join_all;
-use http_api::{paths, rights::RIGHTS};
+use http_api::{route::Server, routes};
 use local_cluster::wait_for;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, ConnectOptions as _, SqliteConnection, sqlite::SqliteConnectOptions};
@@ -23,7 +23,7 @@ const MISPLACED: [&str; 4] =
     ["planted-as-a-name-4711", "planted-in-json-4711", "planted-in-a-url-4711", "planted-wrong-4711"];
 
 /// Requests for backups. Their responses contain the stored keys of users.
-const SNAPSHOTS: [&str; 2] = [paths::SNAPSHOT, paths::STORAGE_SNAPSHOT];
+const SNAPSHOTS: [&str; 2] = [routes::GET_SNAPSHOT.path, routes::STORED_SNAPSHOT.path];
 
 /// All visible strings, with their origin.
 #[derive(Default)]
@@ -52,15 +52,16 @@ impl Findings {
     /// Adds the responses to all GET requests of the administrator, at all processes. Each request
     /// must succeed at one of them.
     async fn add_responses(&mut self, cluster: &SecureCluster) {
-        let requests = RIGHTS.iter().filter(|(method, ..)| *method == "GET");
-        let templates: Vec<&str> = requests.map(|(_, template, _)| *template).collect();
-        let mut failed: BTreeSet<&str> = templates.iter().copied().collect();
+        let requests =
+            routes::all().filter(|route| route.method == "GET" && route.server != Server::Registry);
+        let templates: BTreeSet<&str> = requests.map(|route| route.path).collect();
+        let mut failed = templates.clone();
         let processes = ["metadataNodes", "brokers"].map(|kind| cluster.up.view[kind].as_array().unwrap());
         for template in &templates {
             let requests = processes.into_iter().flatten().map(async |process| {
                 // Brokers trace only the records of clients.
-                let topic = if *template == paths::RECORD_TRACE { "orders" } else { "__audit" };
-                let query = if *template == paths::KV_CHANGES { "?since=0" } else { "" };
+                let topic = if *template == routes::TRACE_RECORD.path { "orders" } else { "__audit" };
+                let query = if *template == routes::LIST_KEY_CHANGES.path { "?since=0" } else { "" };
                 let path = template
                     .replace("{name}", "orders")
                     .replace("{partition}", "0")

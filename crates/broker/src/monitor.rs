@@ -1,0 +1,92 @@
+//! [`BrokerMonitor`]: collects the metrics and the health checks of all parts of a broker.
+
+use std::sync::{Arc, Mutex};
+
+use futures_util::future::BoxFuture;
+use group_service::GroupMetrics;
+use http_api::Check;
+use http_server::HttpServer;
+use kafka_server::Server;
+use queues::JobMetrics;
+use replica_manager::{PartitionCollector, disk_space::total_space, replication::ReplicationMetrics};
+use rest_gateway::{Context, Monitor};
+use runtime::{
+    budget::PoolCollector,
+    lock::abort_if_poisoned,
+    metrics::{Scrape, scrape_process},
+};
+
+use crate::{controller_link::LinkMetrics, data_plane::DataPlane, metrics, readiness};
+
+/// The sources of metrics that are not part of the [`Context`].
+#[derive(Debug)]
+pub(crate) struct BrokerMonitor {
+    link: LinkMetrics,
+    kafka: Arc<Server>,
+    replication: ReplicationMetrics,
+    pools: PoolCollector,
+    groups: GroupMetrics,
+    jobs: JobMetrics,
+    /// The free space and the size of the disks when they last responded, in bytes.
+    disk_space: Mutex<(u64, u64)>,
+}
+
+impl BrokerMonitor {
+    pub(crate) fn new(link: LinkMetrics, data_plane: &DataPlane, rest: &HttpServer) -> Self {
+        let mut pools = PoolCollector::default();
+        data_plane.report_pools(&mut pools);
+        rest.report_pools(&mut pools);
+        Self {
+            link,
+            kafka: Arc::clone(&data_plane.server),
+            replication: data_plane.replication.clone(),
+            pools,
+            groups: GroupMetrics::default(),
+            jobs: JobMetrics::default(),
+            disk_space: Mutex::default(),
+        }
+    }
+
+    fn write_metrics(&self, context: &Context, scrape: &mut Scrape) {
+        let (free_bytes, size_bytes) = *abort_if_poisoned(self.disk_space.lock());
+        scrape.gauge("dmq_disk_free_bytes", "Free space on the disks of all data directories.", free_bytes);
+        scrape.gauge("dmq_disk_size_bytes", "Size of the disks of all data directories.", size_bytes);
+        self.link.write_metrics(scrape);
+        self.kafka.write_metrics(scrape);
+        self.replication.write_metrics(scrape);
+        self.pools.write_metrics(scrape);
+        self.groups.write_metrics(scrape);
+        self.jobs.write_metrics(scrape);
+        context.request_metrics.write_metrics(scrape);
+        context.group_service.write_metrics(scrape);
+        context.groups.write_metrics(scrape);
+        context.transactions.write_metrics(scrape);
+        context.shares.write_metrics(scrape);
+        PartitionCollector(context.partitions.clone()).write_metrics(scrape);
+        schemas::write_metrics(&context.schemas, &context.schema_cache, scrape);
+        metrics::write_metrics(context, scrape);
+    }
+}
+
+impl Monitor for BrokerMonitor {
+    fn checks<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<Check>> {
+        Box::pin(readiness::run_checks(context))
+    }
+
+    fn refresh<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            tokio::join!(self.groups.refresh(&context.group_service), self.jobs.refresh(&context.jobs));
+        })
+    }
+
+    fn metrics<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, String> {
+        Box::pin(async move {
+            if let Some(space) = total_space(&context.partitions).await {
+                *abort_if_poisoned(self.disk_space.lock()) = space;
+            }
+            let mut scrape = scrape_process();
+            self.write_metrics(context, &mut scrape);
+            scrape.finish()
+        })
+    }
+}

@@ -1,6 +1,0 @@
-//! `dmq audit`.
-
-mod command;
-mod timeline;
-
-pub(crate) use command::AuditArgs;

@@ -1,6 +1,0 @@
-//! The schema registry on the only partition of `__schema_registry`.
-
-mod machine;
-mod store;
-
-pub use store::SchemaStore;
