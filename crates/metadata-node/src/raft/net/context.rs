@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, Weak},
 };
 
 use common::NodeId;
@@ -44,6 +44,8 @@ pub(super) struct PeerContext {
     /// Records the votes that this node requests.
     pub(super) elections: Arc<ElectionLog>,
     pub(super) idle: Mutex<HashMap<String, Vec<Connection>>>,
+    /// Each entry is alive while a request for that peer's vote is in progress.
+    pub(super) vote_requests: Mutex<BTreeMap<NodeId, Weak<()>>>,
     /// The peers whose last request failed, and whether another database responded.
     pub(super) lost: Mutex<BTreeMap<NodeId, bool>>,
 }

@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
 };
 
 use common::NodeId;
@@ -39,9 +39,18 @@ impl Peers {
         known_term: Arc<KnownTerm>,
         elections: Arc<ElectionLog>,
     ) -> Self {
-        let (idle, lost) = Default::default();
-        let context =
-            PeerContext { identity, timers, reports, founders, known_term, applied, elections, idle, lost };
+        let context = PeerContext {
+            identity,
+            timers,
+            reports,
+            founders,
+            known_term,
+            applied,
+            elections,
+            idle: Mutex::default(),
+            vote_requests: Mutex::default(),
+            lost: Mutex::default(),
+        };
         Self { context: Arc::new(context) }
     }
 

@@ -21,6 +21,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use runtime::lock::abort_if_poisoned;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -323,6 +324,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let request = Arc::new(());
+        abort_if_poisoned(self.context.vote_requests.lock()).insert(self.id.node(), Arc::downgrade(&request));
         self.record_request(RaftEventKind::VoteRequested, &rpc);
         self.ask_for_vote(raft_rpc::REQUEST_VOTE.path, rpc).await
     }
@@ -334,6 +337,13 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         if self.context.timers.is_leader_waiting() {
             return Err(RPCError::Network(NetworkError::from_string("the leader is waiting for this node")));
+        }
+        // A peer with a slow database would grant both, and the next term would undo the election.
+        let awaits_vote = abort_if_poisoned(self.context.vote_requests.lock())
+            .get(&self.id.node())
+            .is_some_and(|request| request.strong_count() > 0);
+        if awaits_vote {
+            return Err(RPCError::Network(NetworkError::from_string("the peer is still voting")));
         }
         self.record_request(RaftEventKind::PreVoteRequested, &rpc);
         self.ask_for_vote(raft_rpc::PRE_VOTE.path, rpc).await
