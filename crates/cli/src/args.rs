@@ -5,7 +5,7 @@ mod help;
 use std::process::ExitCode;
 
 use access::Permission;
-use clap::{ArgMatches, Args, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use runtime::telemetry::LogOptions;
 
 use self::help::GroupedHelp as _;
@@ -41,7 +41,7 @@ use crate::{
         raft::RaftCommand,
         role::RoleCommand,
         schema::SchemaCommand,
-        shared::similar_names::add_suggestion,
+        shared::{execution::Retarget, similar_names::add_suggestion},
         standalone::StandaloneCommand,
         top::TopCommand,
         topic::TopicCommand,
@@ -256,7 +256,7 @@ impl FromArgMatches for BrokerProcess {
 
 impl CommandLine {
     /// Runs the command. Servers configure their own runtime; all other commands share one.
-    pub(crate) fn run(self) -> ExitCode {
+    pub(crate) fn run(self, retarget: Retarget) -> ExitCode {
         match self.command {
             Command::MetadataNode(node) => node.run(&self.connection),
             Command::Dev(dev) => dev.run(&self.connection),
@@ -273,7 +273,8 @@ impl CommandLine {
                 Err(failure) => failure.report(),
             },
             command => {
-                match runtime::executor::block_on(WORKER_THREADS, command.run_with_tips(&self.connection)) {
+                let running = command.run_with_tips(&self.connection, retarget);
+                match runtime::executor::block_on(WORKER_THREADS, running) {
                     Ok(Ok(())) => ExitCode::SUCCESS,
                     Ok(Err(failure)) => failure.report(),
                     Err(error) => Failure::failed(format!("cannot start the runtime: {error}")).report(),
@@ -285,7 +286,7 @@ impl CommandLine {
 
 impl Command {
     /// Runs a command, and suggests similar names if it fails because one does not exist.
-    async fn run_with_tips(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    async fn run_with_tips(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         // These search the brokers of `--bootstrap` themselves, which can be another cluster.
         let uses_brokers = matches!(
             self,
@@ -295,14 +296,14 @@ impl Command {
                 | Self::Group(GroupCommand::DeleteOffsets(_))
                 | Self::Mirror(_)
         );
-        match self.run(connection).await {
+        match self.run(connection, retarget).await {
             Err(failure) if !uses_brokers => Err(Box::pin(add_suggestion(failure, connection)).await),
             result => result,
         }
     }
 
     /// Runs a command that talks to a cluster.
-    async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    async fn run(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         match self {
             Self::Up(command) => command.run(connection).await,
             Self::Down(command) => command.run(connection).await,
@@ -312,7 +313,7 @@ impl Command {
             Self::Top(command) => command.run(connection).await,
             Self::Doctor => doctor::run(connection).await,
             Self::Health(command) => command.run(connection).await,
-            Self::Topic(command) => command.run(connection).await,
+            Self::Topic(command) => command.run(connection, retarget).await,
             Self::Schema(command) => Box::pin(command.run(connection)).await,
             Self::Backup(command) => command.run(connection).await,
             Self::Mirror(command) => Box::pin(command.run(connection)).await,
@@ -338,8 +339,8 @@ impl Command {
             Self::Drill(command) => command.run(connection).await,
             Self::Bench(command) => command.run(connection).await,
             Self::Context(command) => command.run(connection).await,
-            Self::Completion(command) => command.run(),
-            Self::Man(command) => command.run(),
+            Self::Completion(command) => command.run(CommandLine::command()),
+            Self::Man(command) => command.run(CommandLine::command()),
             Self::Version => version::run(connection),
             Self::Broker(_)
             | Self::Dev(_)

@@ -26,16 +26,19 @@ fn main() -> ExitCode {
     }
     output::highlight_on_terminals();
     match args::CommandLine::try_parse() {
-        Ok(command_line) => command_line.run(),
+        Ok(command_line) => command_line.run(|message| suggestions::keep_cluster(message, &arguments())),
         Err(error) => {
-            let args = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
-            let error = suggestions::suggest_command(error, &args.collect::<Vec<_>>());
+            let error = suggestions::suggest_command(error, &arguments());
             if error.use_stderr() {
                 exit::write_termination_log(&error.to_string());
             }
             error.exit()
         }
     }
+}
+
+fn arguments() -> Vec<String> {
+    std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect()
 }
 
 /// Marks this program's implementations of [`output::Render`] for types of other crates.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, path::Path};
 
-use clap::{Arg, Command as Clap, CommandFactory as _, error::ErrorKind};
+use clap::{Arg, Command as Clap, error::ErrorKind};
 
 use super::*;
 

@@ -7,11 +7,10 @@ use std::{
     path::PathBuf,
 };
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_complete::Shell;
 
 use crate::{
-    args::CommandLine,
     exit::Failure,
     output::{ignore_closed_pipe, say},
 };
@@ -25,10 +24,10 @@ pub(crate) struct CompletionCommand {
 
 impl CompletionCommand {
     /// Prints the script.
-    pub(crate) fn run(&self) -> Result<(), Failure> {
+    pub(crate) fn run(&self, mut dmq: clap::Command) -> Result<(), Failure> {
         // The generator panics if it cannot write, so it writes to memory.
         let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut CommandLine::command(), "dmq", &mut script);
+        clap_complete::generate(self.shell, &mut dmq, "dmq", &mut script);
         ignore_closed_pipe(io::stdout().lock().write_all(&script))
     }
 }
@@ -43,10 +42,10 @@ pub(crate) struct ManCommand {
 
 impl ManCommand {
     /// Writes one page for each command.
-    pub(crate) fn run(&self) -> Result<(), Failure> {
+    pub(crate) fn run(&self, dmq: clap::Command) -> Result<(), Failure> {
         let directory = self.directory.display();
         fs::create_dir_all(&self.directory)
-            .and_then(|()| clap_mangen::generate_to(unhide(CommandLine::command()), &self.directory))
+            .and_then(|()| clap_mangen::generate_to(unhide(dmq), &self.directory))
             .map_err(|error| {
                 Failure::failed(format!("cannot write the manual pages to {directory}: {error}"))
             })?;

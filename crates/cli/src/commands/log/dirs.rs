@@ -5,11 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::journal::StoredJournal;
+use super::journal::{PARTITION_METADATA, StoredJournal};
 use crate::{exit::Failure, output::say};
-
-/// The file that a broker creates in the directory of each partition.
-pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// The file in a data directory that a running broker keeps locked.
 const LOCK_FILE: &str = ".lock";

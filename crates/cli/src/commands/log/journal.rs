@@ -13,8 +13,10 @@ use commit_log::{
     journal::{Journal, JournalLink, JournalOptions, JournalReport, LogId},
 };
 
-use super::dirs::PARTITION_METADATA;
 use crate::exit::Failure;
+
+/// The file that a broker creates in the directory of each partition.
+pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// A running broker can rename a file while it is read.
 const ATTEMPTS: usize = 3;

@@ -9,7 +9,7 @@ use std::env;
 use clap::Args;
 use explain::text::shell_word;
 
-use crate::{output::say, suggestions::keep_cluster};
+use crate::output::say;
 
 /// The flags of commands that only show their plan by default.
 #[derive(Debug, Clone, Copy, Args)]
@@ -64,10 +64,7 @@ pub(crate) fn print_execution() {
 }
 
 /// Adds the cluster on the current command line to the commands that a message suggests.
-pub(crate) fn with_cluster(message: &str) -> String {
-    let args = env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
-    keep_cluster(message, &args.collect::<Vec<_>>())
-}
+pub(crate) type Retarget = fn(&str) -> String;
 
 /// Adds `--execute` to the arguments of a command.
 fn execution(args: impl Iterator<Item = String>) -> String {

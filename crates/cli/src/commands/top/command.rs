@@ -22,7 +22,8 @@ use tokio::sync::mpsc;
 
 use super::{
     details::description,
-    screens::{CompleteView, Sentence, Subject},
+    fields::Subject,
+    screens::{CompleteView, Sentence},
     session::Session,
     view::draw,
 };

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::{
-    fields::{latency, list, printable, rate, size, text},
-    screens::{Sentence, Subject, can_stop, node_state, stop_check},
+    fields::{Subject, latency, list, printable, rate, size, text},
+    screens::{Sentence, can_stop, node_state, stop_check},
 };
 use crate::{
     commands::{group::describe_group, topic::describe_topic},

@@ -2,6 +2,34 @@
 
 use serde_json::Value;
 
+/// The process or resource that a row describes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    /// A metadata node, by its URL. A node that has never responded has no id.
+    Node(String),
+    Broker(String),
+    Topic(String),
+    Group(String),
+}
+
+impl Subject {
+    pub(super) fn of_node(node: &Value) -> Self {
+        Self::Node(name(node, "/url"))
+    }
+
+    pub(super) fn of_broker(broker: &Value) -> Self {
+        Self::Broker(name(broker, "/brokerId"))
+    }
+
+    pub(super) fn of_topic(topic: &Value) -> Self {
+        Self::Topic(name(topic, "/topicName"))
+    }
+
+    pub(super) fn of_group(group: &Value) -> Self {
+        Self::Group(name(group, "/groupId"))
+    }
+}
+
 pub(super) fn list<'a>(value: &'a Value, path: &str) -> &'a [Value] {
     value.pointer(path).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use super::{
-    fields::{latency, list, name, number, printable, rate, size, text},
+    fields::{Subject, latency, list, name, number, printable, rate, size, text},
     trends::Trends,
 };
 use crate::output::{Render, Table, count, highlighted};
@@ -28,16 +28,6 @@ pub(super) enum Screen {
     Groups,
     Brokers,
     Quorum,
-}
-
-/// The process or resource that a row describes.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Subject {
-    /// A metadata node, by its URL. A node that has never responded has no id.
-    Node(String),
-    Broker(String),
-    Topic(String),
-    Group(String),
 }
 
 /// A line above the tables.
@@ -137,24 +127,6 @@ impl Sentence {
             text: format!("  {}", text(problem, "/text")),
             is_error: text(problem, "/severity") == "ERROR",
         }
-    }
-}
-
-impl Subject {
-    pub(super) fn of_node(node: &Value) -> Self {
-        Self::Node(name(node, "/url"))
-    }
-
-    pub(super) fn of_broker(broker: &Value) -> Self {
-        Self::Broker(name(broker, "/brokerId"))
-    }
-
-    pub(super) fn of_topic(topic: &Value) -> Self {
-        Self::Topic(name(topic, "/topicName"))
-    }
-
-    pub(super) fn of_group(group: &Value) -> Self {
-        Self::Group(name(group, "/groupId"))
     }
 }
 

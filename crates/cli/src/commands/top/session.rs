@@ -6,7 +6,8 @@ use console::ClusterState;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::{
-    screens::{Screen, Sentence, Subject},
+    fields::Subject,
+    screens::{Screen, Sentence},
     trends::Trends,
 };
 

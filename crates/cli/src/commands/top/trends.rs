@@ -6,10 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use console::ClusterState;
 
-use super::{
-    fields::{list, number},
-    screens::Subject,
-};
+use super::fields::{Subject, list, number};
 
 /// The time between two values, in milliseconds. The metrics of brokers are read as often.
 pub(super) const STEP_MS: u64 = 2_000;

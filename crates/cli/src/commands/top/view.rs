@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::{
     details::Summary,
-    fields::printable,
-    screens::{Listing, Screen, Sentence, Subject, Tables},
+    fields::{Subject, printable},
+    screens::{Listing, Screen, Sentence, Tables},
     session::{Details, Session, Viewport},
     trends::{STEP_MS, Trends},
 };

@@ -40,6 +40,7 @@ use crate::{
     commands::shared::{
         clients::ProducersArgs,
         configs::{ConfigArgs, ConfigOwner, complete_setting, explain_refusal, merge_changes, parse_setting},
+        execution::Retarget,
     },
     connection::ConnectionArgs,
     exit::Failure,
@@ -174,11 +175,11 @@ pub(crate) struct Retention(Vec<(String, String)>);
 const REPLICATION_FACTOR: i64 = 3;
 
 impl TopicCommand {
-    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    pub(crate) async fn run(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         // A copy uses only brokers, which may belong to another cluster than the metadata nodes.
         let client = || connection.client();
         match self {
-            Self::Copy(args) => Box::pin(args.run(connection)).await,
+            Self::Copy(args) => Box::pin(args.run(connection, retarget)).await,
             Self::Replicas(command) => command.run(connection).await,
             Self::Producers(args) => args.run(connection).await,
             Self::Create(args) => args.run(&client()?, connection).await,
@@ -219,7 +220,7 @@ impl TopicCommand {
                 warn_about_settings(&topic, notify);
                 connection.output.emit(&topic)
             }
-            Self::Trim(args) => args.run(connection).await,
+            Self::Trim(args) => args.run(connection, retarget).await,
             Self::Delete(args) => args.run(connection).await,
             Self::Deleted => deleted::list(connection).await,
             Self::Restore(args) => args.run(connection).await,

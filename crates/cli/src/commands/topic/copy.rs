@@ -20,13 +20,12 @@ use settings::Quantity;
 use crate::{
     commands::{
         consume::{FilterArgs, parse_position, schema_resolver},
-        shared::time::parse_timeout,
+        shared::{execution::Retarget, time::parse_timeout},
     },
     connection::ConnectionArgs,
     exit::Failure,
     kafka::{BootstrapArgs, CompressionArg},
     output::{Render, Table, count, notify, say},
-    suggestions::keep_cluster,
 };
 
 /// The arguments of `dmq topic copy`.
@@ -78,7 +77,7 @@ pub(crate) struct CopyArgs {
 }
 
 impl CopyArgs {
-    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    pub(crate) async fn run(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         let name = self.target.as_str();
         let options = CopyOptions {
             source: self.source.clone(),
@@ -102,7 +101,7 @@ impl CopyArgs {
             copy_topic(connection, &cluster, &options, schemas, notify).await?;
         let printed = connection.output.emit(&summary);
         if let Some(failure) = failure {
-            return Err(self.explain_rest(failure, &ledger, &summary));
+            return Err(self.explain_rest(failure, &ledger, &summary, retarget));
         }
         let skipped =
             (ledger.skipped > 0).then(|| format!("; {} did not match", count(ledger.skipped, "record")));
@@ -115,7 +114,13 @@ impl CopyArgs {
     }
 
     /// Adds what the target has, and the command that copies the rest.
-    fn explain_rest(&self, failure: Failure, ledger: &Ledger, summary: &CopySummary) -> Failure {
+    fn explain_rest(
+        &self,
+        failure: Failure,
+        ledger: &Ledger,
+        summary: &CopySummary,
+        retarget: Retarget,
+    ) -> Failure {
         let mut lines = vec![failure.message.clone()];
         if matches!(ledger.error, Some(ProduceError::Refused { code: ErrorCode::MESSAGE_TOO_LARGE, .. })) {
             // The source may have accepted the record only because its producer compressed it.
@@ -134,9 +139,7 @@ impl CopyArgs {
         }
         let rest = summary.remaining().join(",");
         let command = format!("dmq topic copy {} {} --resume {rest}", self.source, self.target);
-        let args: Vec<_> =
-            std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
-        let mut words = vec![keep_cluster(&command, &args)];
+        let mut words = vec![retarget(&command)];
         words.extend(self.key.iter().map(|key| format!("--key={}", shell_word(key))));
         words.extend(self.filter.to_words());
         words.extend(self.rate.map(|rate| format!("--rate {rate}")));

@@ -9,7 +9,7 @@ use runtime::clock;
 use crate::{
     Dmq,
     commands::shared::{
-        execution::{ExecutionArgs, print_execution, with_cluster},
+        execution::{ExecutionArgs, Retarget, print_execution},
         time::{local, parse_time},
     },
     connection::ConnectionArgs,
@@ -39,9 +39,9 @@ pub(crate) struct TrimArgs {
 
 impl TrimArgs {
     /// Shows or executes the plan.
-    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    pub(crate) async fn run(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         let Self { name, before_offset, before, partitions, execution } = self;
-        let options = TrimOptions { name, before_offset, before, partitions, with_cluster };
+        let options = TrimOptions { name, before_offset, before, partitions, with_cluster: retarget };
         if let Some(time_ms) = before.filter(|time_ms| *time_ms > clock::timestamp_ms()) {
             return Err(
                 options.beyond_the_end(&format!("--before is {}, which is in the future", local(time_ms)))
