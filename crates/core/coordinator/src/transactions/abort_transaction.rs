@@ -4,19 +4,10 @@
 
 use common::Now;
 
-use super::{TransactionDecision, TransactionError, Transactions, Verdict, transactional::State};
-use crate::TransactionalId;
-
-/// Aborts the open transaction of an id, as if it had timed out. The producer can continue with its
-/// next transaction if it supports KIP-890.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AbortTransaction {
-    pub transactional_id: TransactionalId,
-}
-
-/// The reply to [`AbortTransaction`]. INVALID_TXN_STATE: the id has no open transaction, or the
-/// transaction is already committing.
-pub type AbortTransactionReply = Result<(), TransactionError>;
+use super::{
+    AbortTransaction, AbortTransactionReply, TransactionDecision, TransactionError, Transactions, Verdict,
+    transactional::State,
+};
 
 impl Transactions {
     pub(super) fn abort_transaction(

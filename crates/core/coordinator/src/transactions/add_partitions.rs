@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use common::{CollectTree, Now, TopicId, TopicName};
+use common::{CollectTree, Now, TopicName};
 
 use super::{
-    ProducerIdentity, TransactionDecision, TransactionError, Transactions,
+    AddPartitionsToTxn, AddPartitionsToTxnReply, TransactionDecision, TransactionError, Transactions,
+    VerifyPartitions, VerifyPartitionsReply,
     transactional::{Partitions, State},
 };
-use crate::{TransactionalId, memory::of_transactional_id};
+use crate::memory::of_transactional_id;
 
 /// The size of a record and its batch excluding topics, in bytes. A record that contains a commit
 /// or abort decision has a few more fields than the record of an open transaction.
@@ -22,50 +23,6 @@ const TOPIC_BYTES: usize = 48;
 
 /// The size of a partition in a record, in bytes.
 const PARTITION_BYTES: usize = 4;
-
-/// A partition in a transaction.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TransactionPartition {
-    /// The name of the topic when the partition was added.
-    pub topic: TopicName,
-    /// The topic that gets the marker. It can be deleted and restored under another name.
-    pub topic_id: TopicId,
-    pub partition: i32,
-}
-
-/// Adds partitions to a transaction, and begins it if necessary.
-///
-/// AddPartitionsToTxn below v4 comes from clients. From v4, it comes from the leader of a
-/// partition, and each transaction in it becomes one request. AddOffsetsToTxn adds the partition of
-/// `__consumer_offsets` that stores the group's offsets.
-///
-/// The caller has checked that the partitions exist. If one of them does not, it sends no request
-/// and returns OPERATION_NOT_ATTEMPTED for the others.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AddPartitionsToTxn {
-    pub transactional_id: TransactionalId,
-    pub producer: ProducerIdentity,
-    pub partitions: Vec<TransactionPartition>,
-}
-
-/// The reply to [`AddPartitionsToTxn`]. An error applies to all partitions.
-pub type AddPartitionsToTxnReply = Result<(), TransactionError>;
-
-/// Checks that partitions are part of an open transaction (AddPartitionsToTxn v4+ with
-/// `VerifyOnly`). Leaders send it before they accept the first batch of a transaction.
-///
-/// Clients add partitions by name. If a topic was deleted and created again since then, this
-/// request adds the partitions of the new topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VerifyPartitions {
-    pub transactional_id: TransactionalId,
-    pub producer: ProducerIdentity,
-    pub partitions: Vec<TransactionPartition>,
-}
-
-/// The reply to [`VerifyPartitions`]: the partitions that are not part of the transaction. Their
-/// error code is TRANSACTION_ABORTABLE.
-pub type VerifyPartitionsReply = Result<Vec<TransactionPartition>, TransactionError>;
 
 impl Transactions {
     pub(super) fn add_partitions(

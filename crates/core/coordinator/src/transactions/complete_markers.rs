@@ -1,48 +1,8 @@
 //! The markers that end a transaction in its partitions.
 
-use common::{LeaderEpoch, Now};
+use common::Now;
 
-use super::{
-    Action, ProducerIdentity, TransactionDecision, TransactionPartition, Transactions, Verdict,
-    transactional::State,
-};
-use crate::TransactionalId;
-
-/// A marker for one partition. Writing it a second time also succeeds.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Marker {
-    pub transactional_id: TransactionalId,
-    pub producer: ProducerIdentity,
-    /// Whether to commit or abort.
-    pub verdict: Verdict,
-    pub partition: TransactionPartition,
-    /// The leader epoch of the coordinator. A partition rejects epochs lower than the highest that
-    /// it has seen.
-    pub coordinator_epoch: LeaderEpoch,
-    /// `TransactionVersion` of WriteTxnMarkers v2. With 2, the epoch of the marker belongs to this
-    /// transaction only. A partition then rejects the marker if a transaction with this epoch is
-    /// open. With 0, the marker has the epoch of the client.
-    pub transaction_version: i16,
-    /// The time of the decision, in ms since 1970. It is different for each decision of a
-    /// transactional id. `None` if the marker is postponed.
-    pub decided_timestamp_ms: Option<i64>,
-}
-
-impl Marker {
-    /// Whether the transaction has ended without this marker, because its topic was deleted.
-    pub fn is_postponed(&self) -> bool {
-        self.decided_timestamp_ms.is_none()
-    }
-}
-
-/// Reports markers that are replicated, or whose topic was deleted.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CompleteMarkers {
-    pub markers: Vec<Marker>,
-    /// Whether their topics are deleted but can be restored. The coordinator then returns the
-    /// markers as postponed ones. Report those when they are replicated or their topic is purged.
-    pub postpones: bool,
-}
+use super::{Action, CompleteMarkers, TransactionDecision, Transactions, transactional::State};
 
 impl Transactions {
     /// Completes each transaction whose last marker is written, and handles the requests that

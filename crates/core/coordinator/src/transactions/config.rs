@@ -1,5 +1,8 @@
 //! The transaction configuration, with Kafka's setting names and defaults.
 
+/// The maximum length of a transactional id, in bytes.
+pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
+
 /// The highest epoch that a producer gets. The epoch above it is reserved for the markers that end
 /// the producer's transaction.
 const PRODUCER_EPOCH_MAX: i16 = i16::MAX - 1;

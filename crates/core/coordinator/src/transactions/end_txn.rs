@@ -3,25 +3,10 @@
 use common::Now;
 
 use super::{
-    Action, ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,
+    Action, EndTxn, EndTxnReply, TransactionDecision, TransactionError, Transactions, Verdict,
     transactional::{Partitions, State, Transactional},
 };
 use crate::TransactionalId;
-
-/// Commits or aborts a transaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EndTxn {
-    pub transactional_id: TransactionalId,
-    pub producer: ProducerIdentity,
-    /// Whether the client commits or aborts.
-    pub verdict: Verdict,
-    /// Whether the client gets a new identity for its next transaction (v5+, KIP-890). A client can
-    /// end a transaction with a lower protocol version than it used to begin it.
-    pub raises_epoch: bool,
-}
-
-/// The reply to [`EndTxn`]: the identity for the next transaction (v5+).
-pub type EndTxnReply = Result<ProducerIdentity, TransactionError>;
 
 /// The effect of a valid request.
 enum Step {

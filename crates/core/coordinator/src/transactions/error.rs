@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use super::transactional::TRANSACTIONAL_ID_BYTES_MAX;
+use super::config::TRANSACTIONAL_ID_BYTES_MAX;
 
 /// An error returned by a transaction request. Each variant names its Kafka error code.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -4,27 +4,12 @@
 use common::{Now, pool::Requester};
 
 use super::{
-    ProducerIdentity, TransactionDecision, TransactionError, Transactions, Verdict,
-    transactional::{State, TRANSACTIONAL_ID_BYTES_MAX, Transactional},
+    InitProducerId, InitProducerIdReply, ProducerIdentity, TransactionDecision, TransactionError,
+    Transactions, Verdict,
+    config::TRANSACTIONAL_ID_BYTES_MAX,
+    transactional::{State, Transactional},
 };
-use crate::{ProducerId, TransactionalId, memory::of_transactional_id};
-
-/// Initializes a producer with a transactional id. The caller handles requests without one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InitProducerId {
-    pub transactional_id: TransactionalId,
-    pub transaction_timeout_ms: i32,
-    /// The producer's current identity (v3+, KIP-360). `None`: the process has just started.
-    /// [`ProducerIdentity::parse`] checks the fields of the request.
-    pub producer: Option<ProducerIdentity>,
-    /// A producer id that was never used.
-    pub spare_id: ProducerId,
-    /// The user who sends the request.
-    pub requester: Requester,
-}
-
-/// The reply to [`InitProducerId`]: the new identity of the producer.
-pub type InitProducerIdReply = Result<ProducerIdentity, TransactionError>;
+use crate::memory::of_transactional_id;
 
 impl Transactions {
     pub(super) fn init_producer_id(

@@ -1,4 +1,4 @@
-//! The memory limit for transactional ids, and the eviction of idle ids.
+//! The memory limit for transactional ids, and the choice of idle ids to evict.
 //!
 //! A coordinator can evict only its own ids. Each coordinator of a process therefore gets an equal
 //! part of the limit, and a flood in one partition does not affect the others.
@@ -11,13 +11,10 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use common::{
-    Now,
-    pool::{Charges, Class, Owner, Pool, PoolUsage, fair_room, usable_bytes},
-};
+use common::pool::{Charges, Class, Owner, Pool, PoolUsage, fair_room, usable_bytes};
 
 use super::{
-    TransactionDecision, TransactionError, TransactionRecord, Transactions,
+    TransactionError,
     transactional::{State, Transactional},
     usage::{Charge, Usage},
 };
@@ -26,9 +23,6 @@ use crate::{
     memory::of_transactional_id,
     shared_total::{Share, SharedTotal},
 };
-
-/// How much more than its own need a request evicts after the limit has decreased, in bytes.
-const EXTRA_EVICTION_BYTES: usize = 64 << 10;
 
 /// A user can evict the ids of others until it holds this fraction (1/n) of a coordinator's memory.
 /// This is less than a user can get next to the largest share, so a flood evicts only its own ids.
@@ -69,7 +63,7 @@ impl TransactionMemory {
 #[derive(Debug)]
 pub(super) struct PartitionMemory {
     pub(super) process: TransactionMemory,
-    usage: Usage,
+    pub(super) usage: Usage,
     charges: Charges,
     _coordinator: Share,
 }
@@ -96,7 +90,12 @@ impl PartitionMemory {
         self.replace(id, entry, Some(charge));
     }
 
-    fn replace(&mut self, id: &TransactionalId, entry: &mut Transactional, charge: Option<Charge>) {
+    pub(super) fn replace(
+        &mut self,
+        id: &TransactionalId,
+        entry: &mut Transactional,
+        charge: Option<Charge>,
+    ) {
         let size = |charge: &Charge| (charge.owner.clone(), charge.bytes);
         self.charges.replace(entry.charge.as_ref().map(size), charge.as_ref().map(size));
         if let Some(before) = std::mem::replace(&mut entry.charge, charge) {
@@ -107,13 +106,17 @@ impl PartitionMemory {
         }
     }
 
+    pub(super) fn count_eviction(&self) {
+        self.process.evictions.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// This coordinator's part of `max` bytes.
     fn limit(&self, max: usize) -> usize {
         max / self.process.coordinators.get().max(1)
     }
 
     /// Returns the id to evict next for a request of `owner`. `None` if it is within its share.
-    fn next_victim(&self, owner: &Owner, class: Class, max: usize) -> Option<&TransactionalId> {
+    pub(super) fn next_victim(&self, owner: &Owner, class: Class, max: usize) -> Option<&TransactionalId> {
         let limit = self.limit(max);
         let held = self.usage.of(owner).all;
         if fair_room(usable_bytes(class, limit).saturating_sub(self.usage.total().all), held) > 0 {
@@ -145,67 +148,6 @@ impl PartitionMemory {
         }
         self.process.refusals.fetch_add(1, Ordering::Relaxed);
         Err(TransactionError::MemoryExhausted { max: limit })
-    }
-}
-
-impl Transactions {
-    /// Shares the memory limit with all coordinators that have a clone of `memory`. Call this
-    /// before the first record is replayed.
-    #[must_use]
-    pub fn with_memory(mut self, memory: TransactionMemory) -> Self {
-        self.memory = PartitionMemory::new(memory);
-        self
-    }
-
-    /// Computes the memory usage of all transactional ids from their current state. Slow: tests
-    /// compare it with [`TransactionMemory::used`].
-    pub fn measure_memory(&self) -> usize {
-        self.ids.iter().map(|(id, entry)| entry.measure_memory(id)).sum()
-    }
-
-    /// Stores an id that may have grown, and evicts other ids to make room for it.
-    pub(super) fn store_and_evict(
-        &mut self,
-        decision: &mut TransactionDecision,
-        id: &TransactionalId,
-        now: Now,
-    ) {
-        let Some(entry) = self.ids.get_mut(id) else { return };
-        let reduced = self.memory.usage.total().all.saturating_sub(EXTRA_EVICTION_BYTES);
-        let owner = entry.owner.clone();
-        let class = entry.class;
-        let max = self.config.memory_bytes_max;
-        // The id counts as open, so that it does not evict itself.
-        let charge =
-            Charge { owner: entry.owner.clone(), bytes: entry.measure_memory(id), idle_since_ms: None };
-        self.memory.replace(id, entry, Some(charge));
-        let mut tombstones = Vec::new();
-        while self.memory.usage.total().all > reduced
-            && let Some(victim) = self.memory.next_victim(&owner, class, max).cloned()
-            && let Some(evicted) = self.remove(&victim)
-        {
-            self.evicted_until_ms = self.evicted_until_ms.max(Some(evicted.updated_ms));
-            self.memory.process.evictions.fetch_add(1, Ordering::Relaxed);
-            tombstones.push(TransactionRecord { transactional_id: victim, value: None });
-        }
-        // This record contains `evicted_until_ms`. It comes first, because a batch can be split.
-        self.store(decision, id, now);
-        decision.records.extend(tombstones);
-    }
-
-    /// Whether an unknown id may have been evicted, and would still exist otherwise.
-    pub(super) fn may_have_evicted(&self, now: Now) -> bool {
-        let expiration_ms = self.config.transactional_id_expiration_ms;
-        let is_recent = |used_ms| !now.is_confirmed || now.unix_ms.saturating_sub(used_ms) < expiration_ms;
-        self.evicted_until_ms.is_some_and(is_recent)
-    }
-
-    /// Removes an id with its timer, and releases its memory.
-    pub(super) fn remove(&mut self, id: &TransactionalId) -> Option<Transactional> {
-        let mut entry = self.ids.remove(id)?;
-        self.memory.replace(id, &mut entry, None);
-        self.timers.cancel(id.clone());
-        Some(entry)
     }
 }
 

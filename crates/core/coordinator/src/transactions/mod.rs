@@ -10,21 +10,23 @@
 //!
 //! - `transactional.rs` holds the state of one transactional id, and `transactions.rs` the state of
 //!   the whole partition.
-//! - Each request has a file with its types and its rules.
+//! - `api.rs` defines the requests. `dispatch.rs` passes each one to the file with its rules.
 //! - The transcripts `testdata/txn_*.txt` show the response in each state.
 
 mod abort_transaction;
 mod add_partitions;
-mod call;
+mod api;
 mod complete_markers;
 mod config;
 mod decision;
 mod describe;
+mod dispatch;
 mod end_txn;
 mod error;
 mod identity;
 mod init_producer_id;
 mod load;
+mod marker;
 mod memory;
 #[cfg(test)]
 mod model;
@@ -38,26 +40,18 @@ mod transactional;
 mod transactions;
 mod usage;
 
-pub use abort_transaction::{AbortTransaction, AbortTransactionReply};
-pub use add_partitions::{
-    AddPartitionsToTxn, AddPartitionsToTxnReply, TransactionPartition, VerifyPartitions,
-    VerifyPartitionsReply,
+pub use api::{
+    AbortTransaction, AbortTransactionReply, AddPartitionsToTxn, AddPartitionsToTxnReply, AddProducerIds,
+    Call, CompleteMarkers, DescribeTransaction, DescribeTransactionReply, EndTxn, EndTxnReply,
+    InitProducerId, InitProducerIdReply, ListTransactions, ListTransactionsReply, ListedTransaction, Reply,
+    Request, TransactionDescription, VerifyPartitions, VerifyPartitionsReply,
 };
-pub use call::{Call, Reply, Request};
-pub use complete_markers::{CompleteMarkers, Marker};
 pub use config::TransactionConfig;
 pub use decision::{Action, TransactionDecision};
-pub use describe::{
-    DescribeTransaction, DescribeTransactionReply, ListTransactions, ListTransactionsReply,
-    ListedTransaction, TransactionDescription,
-};
-pub use end_txn::{EndTxn, EndTxnReply};
 pub use error::TransactionError;
 pub use identity::ProducerIdentity;
-pub use init_producer_id::{InitProducerId, InitProducerIdReply};
+pub use marker::{Marker, PostponedMarkers, TransactionPartition};
 pub use memory::TransactionMemory;
-pub use postponed::PostponedMarkers;
-pub use producer_ids::AddProducerIds;
 pub use records::{TransactionRecord, TransactionTopic, TransactionValue};
 pub use status::{TransactionStatus, Verdict};
 pub use transactions::Transactions;

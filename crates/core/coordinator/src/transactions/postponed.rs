@@ -5,26 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use common::{LeaderEpoch, TopicId, TopicName};
+use common::LeaderEpoch;
 
-use super::{Marker, ProducerIdentity, TransactionPartition, Verdict, transactional::Transactional};
+use super::{Marker, PostponedMarkers, TransactionPartition, transactional::Transactional};
 use crate::TransactionalId;
-
-/// The markers that one transaction still owes to one topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PostponedMarkers {
-    /// The name of the topic before its deletion.
-    pub topic: TopicName,
-    /// The id of the topic, which a restoration keeps.
-    pub topic_id: TopicId,
-    pub partitions: BTreeSet<i32>,
-    /// See [`Marker::producer`].
-    pub producer: ProducerIdentity,
-    /// Whether the transaction was committed or aborted.
-    pub verdict: Verdict,
-    /// See [`Marker::transaction_version`].
-    pub transaction_version: i16,
-}
 
 impl Transactional {
     /// Keeps a marker beyond the end of its transaction, and returns it in its new form.
@@ -69,19 +53,5 @@ impl Transactional {
 
     pub(super) fn count_postponed(&self) -> usize {
         self.postponed.values().map(|markers| markers.partitions.len()).sum()
-    }
-}
-
-impl PostponedMarkers {
-    fn marker(&self, id: &TransactionalId, partition: i32, coordinator_epoch: LeaderEpoch) -> Marker {
-        Marker {
-            transactional_id: id.clone(),
-            producer: self.producer,
-            verdict: self.verdict,
-            partition: TransactionPartition { topic: self.topic.clone(), topic_id: self.topic_id, partition },
-            coordinator_epoch,
-            transaction_version: self.transaction_version,
-            decided_timestamp_ms: None,
-        }
     }
 }

@@ -5,12 +5,6 @@ use crate::ProducerId;
 
 const SPARE_IDS_MAX: usize = 16;
 
-/// Adds spare producer ids that have never been assigned to a producer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AddProducerIds {
-    pub ids: Vec<ProducerId>,
-}
-
 impl Transactions {
     /// Stores a spare id for later use, unless there are already enough.
     pub(super) fn add_spare_id(&mut self, id: ProducerId) {

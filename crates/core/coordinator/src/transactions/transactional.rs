@@ -13,9 +13,6 @@ use super::{
 };
 use crate::TransactionalId;
 
-/// The maximum length of a transactional id, in bytes.
-pub(super) const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
-
 /// The maximum number of parked requests per id.
 const PARKED_MAX: usize = 8;
 

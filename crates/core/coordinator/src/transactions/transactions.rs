@@ -1,19 +1,17 @@
-//! The state of a partition of `__transaction_state`, and the dispatch of requests.
+//! The state of a partition of `__transaction_state`.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use common::{LeaderEpoch, Now, Token};
+use common::{LeaderEpoch, Now};
 
 use super::{
-    AddPartitionsToTxn, EndTxn, InitProducerId, Reply, Request, TransactionConfig, TransactionDecision,
-    TransactionError, TransactionMemory, TransactionRecord,
-    memory::PartitionMemory,
-    transactional::{ParkedRequest, Transactional},
+    TransactionConfig, TransactionDecision, TransactionMemory, TransactionRecord, memory::PartitionMemory,
+    transactional::Transactional, usage::Charge,
 };
 use crate::{ProducerId, TransactionalId, timers::Timers};
 
-/// How long a request can stay parked, in ms. A parked request blocks its connection.
-const PARKED_MS: i64 = 1_000;
+/// How much more than its own need a request evicts after the limit has decreased, in bytes.
+const EXTRA_EVICTION_BYTES: usize = 64 << 10;
 
 /// The transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]
@@ -45,6 +43,20 @@ impl Transactions {
         }
     }
 
+    /// Shares the memory limit with all coordinators that have a clone of `memory`. Call this
+    /// before the first record is replayed.
+    #[must_use]
+    pub fn with_memory(mut self, memory: TransactionMemory) -> Self {
+        self.memory = PartitionMemory::new(memory);
+        self
+    }
+
+    /// Computes the memory usage of all transactional ids from their current state. Slow: tests
+    /// compare it with [`TransactionMemory::used`].
+    pub fn measure_memory(&self) -> usize {
+        self.ids.iter().map(|(id, entry)| entry.measure_memory(id)).sum()
+    }
+
     /// Changes the configuration. It applies to later requests. The next [`tick`](Self::tick)
     /// removes ids that have expired under the new settings.
     pub fn set_config(&mut self, config: TransactionConfig) {
@@ -61,61 +73,6 @@ impl Transactions {
         self.timers.next_deadline()
     }
 
-    /// Handles a request. The decision contains the reply unless the request is parked.
-    pub fn handle(&mut self, token: Token, request: Request, now: Now) -> TransactionDecision {
-        if let Request::InitProducerId(request) = &request {
-            self.add_spare_id(request.spare_id);
-        }
-        let mut decision = TransactionDecision::default();
-        let deadline_ms = now.monotonic_ms.saturating_add(PARKED_MS);
-        self.serve(&mut decision, ParkedRequest { token, request, deadline_ms }, now);
-        decision
-    }
-
-    /// Handles a request that is new or was parked. Parks it if a transaction has to end first.
-    pub(super) fn serve(&mut self, decision: &mut TransactionDecision, received: ParkedRequest, now: Now) {
-        let reply = match &received.request {
-            Request::InitProducerId(request) => {
-                Reply::InitProducerId(self.init_producer_id(decision, request, now))
-            }
-            Request::AddPartitionsToTxn(request) => {
-                Reply::AddPartitionsToTxn(self.add_partitions(decision, request, now))
-            }
-            Request::VerifyPartitions(request) => {
-                Reply::VerifyPartitions(self.verify_partitions(decision, request, now))
-            }
-            Request::EndTxn(request) => Reply::EndTxn(self.end_txn(decision, request, now)),
-            Request::CompleteMarkers(request) => {
-                self.complete_markers(decision, request, now);
-                Reply::CompleteMarkers(())
-            }
-            Request::AbortTransaction(request) => {
-                Reply::AbortTransaction(self.abort_transaction(decision, request, now))
-            }
-            Request::DescribeTransaction(request) => {
-                Reply::DescribeTransaction(self.describe_transaction(request))
-            }
-            Request::ListTransactions(request) => {
-                Reply::ListTransactions(Ok(self.list_transactions(request, now)))
-            }
-            Request::AddProducerIds(request) => {
-                request.ids.iter().for_each(|id| self.add_spare_id(*id));
-                Reply::AddProducerIds(())
-            }
-        };
-        let is_due = received.deadline_ms <= now.monotonic_ms;
-        if let Some(id) = waits_for(&received.request, &reply).cloned()
-            && !is_due
-            && let Some(entry) = self.ids.get_mut(&id)
-            && entry.can_park()
-        {
-            entry.parked.push(received);
-            self.set_timer(&id, now);
-        } else {
-            decision.replies.push((received.token, reply));
-        }
-    }
-
     /// Adds a record with the current state of an id, and sets its timer.
     pub(super) fn store(&mut self, decision: &mut TransactionDecision, id: &TransactionalId, now: Now) {
         // The indexes share the text of the key, instead of keeping the copy in the request.
@@ -130,32 +87,56 @@ impl Transactions {
         }
     }
 
+    /// Stores an id that may have grown, and evicts other ids to make room for it.
+    pub(super) fn store_and_evict(
+        &mut self,
+        decision: &mut TransactionDecision,
+        id: &TransactionalId,
+        now: Now,
+    ) {
+        let Some(entry) = self.ids.get_mut(id) else { return };
+        let reduced = self.memory.usage.total().all.saturating_sub(EXTRA_EVICTION_BYTES);
+        let owner = entry.owner.clone();
+        let class = entry.class;
+        let max = self.config.memory_bytes_max;
+        // The id counts as open, so that it does not evict itself.
+        let charge =
+            Charge { owner: entry.owner.clone(), bytes: entry.measure_memory(id), idle_since_ms: None };
+        self.memory.replace(id, entry, Some(charge));
+        let mut tombstones = Vec::new();
+        while self.memory.usage.total().all > reduced
+            && let Some(victim) = self.memory.next_victim(&owner, class, max).cloned()
+            && let Some(evicted) = self.remove(&victim)
+        {
+            self.evicted_until_ms = self.evicted_until_ms.max(Some(evicted.updated_ms));
+            self.memory.count_eviction();
+            tombstones.push(TransactionRecord { transactional_id: victim, value: None });
+        }
+        // This record contains `evicted_until_ms`. It comes first, because a batch can be split.
+        self.store(decision, id, now);
+        decision.records.extend(tombstones);
+    }
+
+    /// Whether an unknown id may have been evicted, and would still exist otherwise.
+    pub(super) fn may_have_evicted(&self, now: Now) -> bool {
+        let expiration_ms = self.config.transactional_id_expiration_ms;
+        let is_recent = |used_ms| !now.is_confirmed || now.unix_ms.saturating_sub(used_ms) < expiration_ms;
+        self.evicted_until_ms.is_some_and(is_recent)
+    }
+
+    /// Removes an id with its timer, and releases its memory.
+    pub(super) fn remove(&mut self, id: &TransactionalId) -> Option<Transactional> {
+        let mut entry = self.ids.remove(id)?;
+        self.memory.replace(id, &mut entry, None);
+        self.timers.cancel(id.clone());
+        Some(entry)
+    }
+
     pub(super) fn set_timer(&mut self, id: &TransactionalId, now: Now) {
         let expiration_ms = self.config.transactional_id_expiration_ms;
         match self.ids.get(id).and_then(|entry| entry.deadline(expiration_ms, now)) {
             Some(deadline_ms) => self.timers.set(id.clone(), deadline_ms),
             None => self.timers.cancel(id.clone()),
         }
-    }
-}
-
-/// Returns the id whose transaction has to end before the request can be handled, if the reply says
-/// so. A verification never waits, because the partition may belong to the transaction that is
-/// ending.
-fn waits_for<'a>(request: &'a Request, reply: &Reply) -> Option<&'a TransactionalId> {
-    match (request, reply) {
-        (
-            Request::InitProducerId(InitProducerId { transactional_id, .. }),
-            Reply::InitProducerId(Err(TransactionError::ConcurrentTransactions)),
-        )
-        | (
-            Request::AddPartitionsToTxn(AddPartitionsToTxn { transactional_id, .. }),
-            Reply::AddPartitionsToTxn(Err(TransactionError::ConcurrentTransactions)),
-        )
-        | (
-            Request::EndTxn(EndTxn { transactional_id, .. }),
-            Reply::EndTxn(Err(TransactionError::ConcurrentTransactions)),
-        ) => Some(transactional_id),
-        _ => None,
     }
 }

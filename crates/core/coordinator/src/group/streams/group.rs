@@ -1,13 +1,13 @@
 //! The state of a streams group.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use common::pool::{Charge, Charges};
 
 use super::{
-    layout::Layout,
+    endpoint_information::Inputs,
     member::Member,
-    topology::{SubtopologyId, TaskId},
+    topology::{ConfiguredTopology, InternalTopic, SubtopologyId, TaskId},
 };
 use crate::{
     GroupError, GroupId, GroupState, InstanceId, MemberId,
@@ -58,6 +58,18 @@ pub(crate) struct StreamsGroup {
     pub(in crate::group) memory: Charge,
     /// The memory of the topology and the members, without reported offsets.
     pub(super) parts: Charges,
+}
+
+/// The tasks and topics that follow from a topology. They are computed again after loading.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The version of the topics that was last compared with `hash`. `None`: not computed yet.
+    pub(super) topics_version: Option<u64>,
+    /// A hash of the topics that the topology names.
+    pub(super) hash: i64,
+    pub(super) configured: Arc<ConfiguredTopology>,
+    pub(super) missing_topics: Arc<[InternalTopic]>,
+    pub(super) inputs: Arc<Inputs>,
 }
 
 /// The reason why a group has no target assignment for its epoch.

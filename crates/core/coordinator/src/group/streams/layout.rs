@@ -4,26 +4,14 @@ use std::sync::Arc;
 
 use super::{
     endpoint_information::Inputs,
-    group::{StreamsGroup, TopicCreation},
-    topology::{ConfiguredTopology, InternalTopic, TopicProblem, TopologyStatus},
+    group::{Layout, StreamsGroup, TopicCreation},
+    topology::{ConfiguredTopology, TopicProblem, TopologyStatus},
 };
 use crate::{context::Context, sizes};
 
 /// A group can have this many tasks even if it reads fewer partitions. Otherwise, subtopologies
 /// that share a small topic would cause work and memory usage that no partition quota limits.
 const TASKS_WITHOUT_PARTITIONS_MAX: usize = 1_000;
-
-/// The tasks and topics that follow from a topology. They are computed again after loading.
-#[derive(Debug, Default)]
-pub(super) struct Layout {
-    /// The version of the topics that was last compared with `hash`. `None`: not computed yet.
-    topics_version: Option<u64>,
-    /// A hash of the topics that the topology names.
-    pub(super) hash: i64,
-    pub(super) configured: Arc<ConfiguredTopology>,
-    pub(super) missing_topics: Arc<[InternalTopic]>,
-    pub(super) inputs: Arc<Inputs>,
-}
 
 impl StreamsGroup {
     /// Brings the layout up to date. Takes constant time unless topics have changed.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{assignor::MemberTasks, memory::ReportedOffsets, tasks::CurrentTasks};
+use super::{assignor::MemberTasks, reported_offsets::ReportedOffsets, tasks::CurrentTasks};
 use crate::{api::StreamsGroupHeartbeat, group::members::Delivery, streams_records::StreamsMemberMetadata};
 
 /// A member of a streams group. Replies share its metadata and its current assignment.

@@ -1,8 +1,6 @@
-//! The memory usage of a streams group, and the task offsets that members report.
+//! The memory usage of a streams group.
 
-use std::collections::BTreeMap;
-
-use common::pool::{Charge, Owner};
+use common::pool::Owner;
 
 use super::{
     group::StreamsGroup,
@@ -11,7 +9,7 @@ use super::{
 };
 use crate::{
     InstanceId, MemberId,
-    api::{StreamsGroupHeartbeat, TaskOffset},
+    api::StreamsGroupHeartbeat,
     context::Context,
     memory::{self, CONSUMER_GROUP_BYTES},
     streams_records::StreamsMemberMetadata,
@@ -22,47 +20,6 @@ const TASK_SETS_BYTES: usize = 1_536;
 
 /// A task in a target or in a current assignment, with its epoch and its entry among the holders.
 const TASK_BYTES: usize = 192;
-
-/// A reported offset without the id of its subtopology.
-const OFFSET_BYTES: usize = 128;
-
-/// The offsets that a member has reported for its local state.
-#[derive(Debug, Default)]
-pub(super) struct ReportedOffsets {
-    pub(super) by_task: BTreeMap<TaskId, i64>,
-    memory: Option<Charge>,
-}
-
-impl ReportedOffsets {
-    /// Replaces the offsets. They only improve the assignment, so they are dropped if memory is
-    /// exhausted, and the heartbeat succeeds.
-    fn replace(&mut self, ctx: &Context<'_>, offsets: &[TaskOffset]) {
-        let by_task = offsets.iter().map(|it| (TaskId::new(it.subtopology.clone(), it.partition), it.offset));
-        let mut next = Self { by_task: by_task.collect(), memory: None };
-        let known = self.memory.as_ref().map(|memory| (memory.owner(), memory.bytes()));
-        let bytes = next.measure();
-        *self = match (bytes > 0).then(|| ctx.claim(known, bytes)) {
-            Some(Ok(owner)) => {
-                next.memory = Some(ctx.memory.pool.charge(&owner, bytes));
-                next
-            }
-            Some(Err(_)) | None => Self::default(),
-        };
-    }
-
-    pub(super) fn to_list(&self) -> Vec<TaskOffset> {
-        let entry = |(task, offset): (&TaskId, &i64)| TaskOffset {
-            subtopology: task.subtopology.clone(),
-            partition: task.partition,
-            offset: *offset,
-        };
-        self.by_task.iter().map(entry).collect()
-    }
-
-    fn measure(&self) -> usize {
-        self.by_task.keys().map(|task| OFFSET_BYTES + task.subtopology.len()).sum()
-    }
-}
 
 impl StreamsGroup {
     /// Keeps the task offsets of a heartbeat.

@@ -25,6 +25,7 @@ mod member;
 mod memory;
 mod offsets;
 mod reconcile;
+mod reported_offsets;
 mod store;
 mod target;
 mod tasks;

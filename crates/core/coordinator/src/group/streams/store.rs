@@ -5,8 +5,7 @@ use std::{collections::btree_map::Entry, sync::Arc};
 
 use super::{
     assignor::MemberTasks,
-    group::{INITIAL_EPOCH, StreamsGroup},
-    layout::Layout,
+    group::{INITIAL_EPOCH, Layout, StreamsGroup},
     member::Member,
     tasks::CurrentTasks,
 };
