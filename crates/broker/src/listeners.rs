@@ -4,7 +4,7 @@ use common::{Listener, ListenerName, SecurityProtocol, limits::LISTENERS_MAX};
 use settings::services_json::{BrokerEntry, ListenerEntry, SecurityMode};
 use thiserror::Error;
 
-use crate::options::Options;
+use crate::options::{Options, is_any_address};
 
 /// The reason why the listener options are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -137,12 +137,6 @@ fn check(listeners: &[ListenerEntry], mode: SecurityMode) -> Result<(), InvalidL
 fn overlap(one: &ListenerEntry, other: &ListenerEntry) -> bool {
     let is_same_host = one.host == other.host || is_any_address(&one.host) || is_any_address(&other.host);
     one.port != 0 && one.port == other.port && is_same_host
-}
-
-/// Whether this is an address such as `0.0.0.0`. A broker can listen there, but clients cannot
-/// connect to it.
-pub(crate) fn is_any_address(host: &str) -> bool {
-    host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 #[cfg(test)]

@@ -7,8 +7,6 @@ use http_server::HostPattern;
 use replica_manager::disk_space::MIN_FREE_BYTES_DEFAULT;
 use settings::Quantity;
 
-use crate::listeners::is_any_address;
-
 /// The options of a broker. They take precedence over environment variables (`DMQ_*`), which take
 /// precedence over `services.json`.
 #[derive(Debug, Clone, clap::Args)]
@@ -101,6 +99,12 @@ fn check_advertised_host(text: &str) -> Result<String, String> {
         return Err(format!("clients cannot connect to {host}; use a host name or another address"));
     }
     Ok(host)
+}
+
+/// Whether this is an address such as `0.0.0.0`. A broker can listen there, but clients cannot
+/// connect to it.
+pub(crate) fn is_any_address(host: &str) -> bool {
+    host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 fn check_rack(rack: &str) -> Result<String, String> {

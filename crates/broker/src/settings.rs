@@ -33,8 +33,8 @@ use thiserror::Error;
 
 use crate::{
     controller_link::LinkConfig,
-    listeners::{InvalidListeners, is_any_address, kafka_listeners},
-    options::Options,
+    listeners::{InvalidListeners, kafka_listeners},
+    options::{Options, is_any_address},
 };
 
 /// The memory of a replica with one segment, including its replication, in bytes.

@@ -5,7 +5,7 @@
 //! addresses come only from their responses. Without pushes, the broker receives the same
 //! information a little later.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use axum::{Extension, Json};
 use http_api::{ErrorCode, MetadataPush, Problem, PushAck, UpdateType, routes};
@@ -17,19 +17,12 @@ use runtime::WarningLimit;
 use super::{
     link::ControllerLink,
     state_machine::LinkStateMachine,
-    types::{Action, Job, JobId, Phase, Time},
+    types::{Action, Job, Phase, Time},
 };
 
 /// The number of CONTROLLER_CHANGED pushes that are logged in one interval of a [`WarningLimit`].
 /// Any client can send them, but elections can also follow each other quickly.
 const LOGGED_PUSHES_MAX: usize = 5;
-
-/// The average interval between requests during a sustained stream of pushes.
-const PAUSE: Duration = Duration::from_millis(50);
-
-/// The burst allowance: after an idle period, requests skip their pauses until the skipped pauses
-/// add up to this duration.
-const BURST: Duration = Duration::from_millis(500);
 
 /// The state of the route.
 struct PushReceiver {
@@ -128,57 +121,5 @@ impl LinkStateMachine {
         if is_newer && found.term >= self.term && !matches!(self.phase, Phase::Ended(_)) {
             self.switch_to(now, found);
         }
-    }
-}
-
-/// Rate-limits requests triggered by pushes. The first ten are sent immediately, then 20 per
-/// second.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct RateLimit {
-    /// Each request adds a pause. The next one is due when less than a burst remains.
-    ends_at: Time,
-}
-
-impl RateLimit {
-    /// Returns the time of the next request.
-    pub(super) fn due(self) -> Time {
-        self.ends_at.saturating_sub(BURST)
-    }
-
-    /// Records a request.
-    pub(super) fn record(&mut self, now: Time) {
-        self.ends_at = self.ends_at.max(now) + PAUSE;
-    }
-}
-
-/// The search for a newer controller while the broker still follows another one.
-#[derive(Debug, Clone, Default)]
-pub(super) struct ControllerSearch {
-    /// Whether a push has named a newer controller since the last search started.
-    is_wanted: bool,
-    limit: RateLimit,
-    job: Option<JobId>,
-}
-
-impl ControllerSearch {
-    /// Returns the time of the next search. `None` if none is needed, or one is in progress.
-    pub(super) fn due(&self) -> Option<Time> {
-        (self.is_wanted && self.job.is_none()).then_some(self.limit.due())
-    }
-
-    /// Starts a search. `job` is `None` if the link itself searches for the controller.
-    pub(super) fn begin(&mut self, now: Time, job: Option<JobId>) {
-        if std::mem::take(&mut self.is_wanted) {
-            self.limit.record(now);
-        }
-        self.job = job;
-    }
-
-    pub(super) fn is_in_progress(&self, job: JobId) -> bool {
-        self.job == Some(job)
-    }
-
-    pub(super) fn end(&mut self) {
-        self.job = None;
     }
 }

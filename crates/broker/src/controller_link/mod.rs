@@ -28,6 +28,7 @@
 //! - The response to an abandoned request is ignored. A request is abandoned when the controller
 //!   changes.
 
+mod catchup;
 mod controller_changed;
 mod discovery;
 mod heartbeat;
@@ -35,7 +36,9 @@ mod link;
 mod metadata_pull;
 mod metrics;
 mod random;
+mod rate_limit;
 mod registration;
+mod search;
 mod shutdown;
 mod state_machine;
 mod task;

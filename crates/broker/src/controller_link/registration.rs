@@ -2,33 +2,22 @@
 
 use std::time::Duration;
 
-use common::{BackOff, BrokerEpoch, BrokerStatus, limits::DIRECTORY_STAMPS_MAX};
+use common::{BrokerStatus, limits::DIRECTORY_STAMPS_MAX};
 use http_api::{ErrorCode, RegisterBrokerResponse};
 use metadata_client::{CallError, api};
 use runtime::blocking;
 
 use super::{
-    state_machine::LinkStateMachine,
+    state_machine::{LinkStateMachine, Registration},
     task::ControllerLinkTask,
     types::{LinkEnd, Phase, Time},
 };
-
-/// The back-off after failed registrations.
-pub(super) const REGISTRATION_BACK_OFF: BackOff =
-    BackOff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// The longest pause before the next registration if another process uses this broker id.
 const DUPLICATE_ID_PAUSE: Duration = Duration::from_millis(200);
 
 /// The pause between registrations that only add new fields.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(10);
-
-/// The registration of this process.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Registration {
-    pub(super) epoch: BrokerEpoch,
-    pub(super) status: BrokerStatus,
-}
 
 impl ControllerLinkTask {
     pub(super) async fn register(&self, url: &str) -> Result<RegisterBrokerResponse, CallError> {

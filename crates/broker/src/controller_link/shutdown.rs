@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use common::{BrokerStatus, MetadataVersion};
+use common::BrokerStatus;
 use http_api::HeartbeatResponse;
 
 use super::{
-    state_machine::LinkStateMachine,
+    state_machine::{Leaving, LinkStateMachine, ShutdownWait},
     types::{LinkEnd, Phase, Time},
 };
 
@@ -17,27 +17,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The wait ends after this many session timeouts without a response from a controller. This is
 /// much longer than an election, so the metadata nodes have probably been stopped, too.
 const SESSIONS_WITHOUT_CONTROLLER: u32 = 2;
-
-/// A request for a shutdown that the controller has not granted yet.
-#[derive(Debug, Clone)]
-pub(super) struct ShutdownWait {
-    deadline: Time,
-    /// From then on, heartbeats report that the deadline is near. The rest of the wait is the time
-    /// in which another broker can restart first.
-    pub(super) last_third: Time,
-    /// The last reason for the wait that the controller reported.
-    pub(super) reason: Option<String>,
-    next_log: Time,
-}
-
-/// A shutdown in progress.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Leaving {
-    /// The broker leaves at this time even if it still leads partitions.
-    pub(super) deadline: Time,
-    /// The metadata version at which the controller reported the broker as DRAINING.
-    pub(super) draining_at: Option<MetadataVersion>,
-}
 
 impl LinkStateMachine {
     /// Starts [leaving](Self::leave) when the controller grants it, or at the latest after `wait`.

@@ -1,20 +1,23 @@
 //! The state of the link, its next request and its next deadline.
 
-use common::Term;
+use std::time::Duration;
+
+use common::{BackOff, BrokerEpoch, BrokerStatus, MetadataVersion, Term};
 use metadata_cache::controller_handle::LinkStatus;
 use metadata_client::Controller;
 
 use super::{
-    controller_changed::ControllerSearch,
-    metadata_pull::Catchup,
+    catchup::Catchup,
     random::Random,
-    registration::{REGISTRATION_BACK_OFF, Registration},
-    shutdown::{Leaving, ShutdownWait},
+    search::ControllerSearch,
     types::{Action, Job, JobId, JobResult, LinkConfig, LinkEnd, Phase, Time},
 };
 
 /// The number of consecutive failures after which the broker searches for the controller again.
 const FAILURES_MAX: u32 = 3;
+
+/// The back-off after failed registrations.
+const REGISTRATION_BACK_OFF: BackOff = BackOff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// The state machine of the link to the controller. The [module](super) has a diagram.
 #[derive(Debug, Clone)]
@@ -47,6 +50,34 @@ pub(super) struct LinkStateMachine {
     pub(super) consecutive_failures: u32,
     pub(super) rediscoveries: u64,
     pub(super) last_error: Option<String>,
+}
+
+/// The registration of this process.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Registration {
+    pub(super) epoch: BrokerEpoch,
+    pub(super) status: BrokerStatus,
+}
+
+/// A request for a shutdown that the controller has not granted yet.
+#[derive(Debug, Clone)]
+pub(super) struct ShutdownWait {
+    pub(super) deadline: Time,
+    /// From then on, heartbeats report that the deadline is near. The rest of the wait is the time
+    /// in which another broker can restart first.
+    pub(super) last_third: Time,
+    /// The last reason for the wait that the controller reported.
+    pub(super) reason: Option<String>,
+    pub(super) next_log: Time,
+}
+
+/// A shutdown in progress.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Leaving {
+    /// The broker leaves at this time even if it still leads partitions.
+    pub(super) deadline: Time,
+    /// The metadata version at which the controller reported the broker as DRAINING.
+    pub(super) draining_at: Option<MetadataVersion>,
 }
 
 impl LinkStateMachine {
