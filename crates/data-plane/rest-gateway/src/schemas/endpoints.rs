@@ -136,18 +136,12 @@ async fn send_to_owner(request: &RegistryRequest, body: Body, handler: OwnerHand
     if request.parts.method == Method::DELETE
         && request.query.permanent
         && let Ok(subject) = request.subject()
-        && may_have_deleted(&reply, request.permissions.holds_on_subject(Operation::Delete, &subject))
     {
-        request.context.schema_cache.forget(&subject);
+        let status = reply.as_ref().map_or_else(|error| error.code.status(), |it| it.status().as_u16());
+        let may_delete = request.permissions.holds_on_subject(Operation::Delete, &subject);
+        request.context.schema_cache.observe_deletion(&subject, status, may_delete);
     }
     reply
-}
-
-/// Whether a deletion may have taken effect. Other requests must not clear the cache, which
-/// validation needs while the owner changes.
-fn may_have_deleted(reply: &Reply, may_delete: bool) -> bool {
-    let status = reply.as_ref().map_or_else(|error| error.code.status(), |it| it.status().as_u16());
-    status == 200 || (status == RegistryCode::OUTCOME_UNKNOWN.status() && may_delete)
 }
 
 /// Adds the facts to an audit entry that the path of the route lacks.
@@ -167,31 +161,5 @@ fn describe_change(request: &RegistryRequest, body: &[u8], note: &AuditNote) {
         && let Ok(setting) = ModeSetting::from_json(body)
     {
         note.add("mode", setting.mode);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use axum::http::StatusCode;
-    use registry::RegistryError;
-
-    use super::*;
-
-    #[test]
-    fn only_a_possible_deletion_clears_the_cache() {
-        let cases = [
-            (RegistryCode::DENIED, false),
-            (RegistryCode::SUBJECT_NOT_FOUND, false),
-            (RegistryCode::UNAVAILABLE, false),
-            (RegistryCode::OUTCOME_UNKNOWN, true),
-        ];
-        for (code, is_possible) in cases {
-            let relayed = StatusCode::from_u16(code.status()).unwrap().into_response();
-            for reply in [Ok(relayed), Err(RegistryError::new(code, "reason"))] {
-                assert_eq!(may_have_deleted(&reply, true), is_possible, "{code:?}");
-                assert!(!may_have_deleted(&reply, false), "{code:?}");
-            }
-        }
-        assert!(may_have_deleted(&Ok(json(&[1])), false), "`report` mode needs no permission");
     }
 }

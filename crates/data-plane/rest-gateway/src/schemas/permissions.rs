@@ -1,10 +1,7 @@
 //! The checks of Read that need the references between subjects. They run on the owner.
 
-use std::collections::BTreeSet;
-
 use access::Operation::Read;
-use common::schemas::{CompatibilityReport, REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaReference};
-use http_api::schemas::TextForm;
+use common::schemas::{CompatibilityReport, SchemaReference};
 use registry::{RegistryError, SchemaVersion, Subject, VersionSelector};
 
 use super::request::RegistryRequest;
@@ -83,51 +80,11 @@ impl RegistryRequest {
         if self.permissions.is_unlimited() || references.is_empty() {
             return Ok(());
         }
-        let resolved = self.service().resolve_references(subject.context(), references).await;
-        // A denial takes precedence, because the error reveals which versions exist.
-        self.require_referenced_versions(subject, resolved.as_ref().unwrap_or(references)).await?;
-        *references = resolved?;
-        Ok(())
-    }
-
-    async fn require_referenced_versions(
-        &self,
-        subject: &Subject,
-        references: &[SchemaReference],
-    ) -> Result<(), RegistryError> {
-        let mut known = BTreeSet::new();
-        let mut pending = Vec::new();
-        let mut bytes = 0;
-        pending.push((subject.context().clone(), references.to_vec()));
-        while let Some((context, references)) = pending.pop() {
-            for reference in references {
-                // The resolution reports invalid and missing references.
-                let Ok(subject) = Subject::parse_in(&reference.subject, &context) else { continue };
-                let version = if reference.version > 0 {
-                    VersionSelector::Number(reference.version)
-                } else {
-                    VersionSelector::Latest
-                };
-                if !known.insert((subject.clone(), reference.version)) {
-                    continue;
-                }
-                if known.len() > REFERENCES_MAX || bytes > REFERENCED_BYTES_MAX {
-                    return Err(RegistryError::too_large(format!(
-                        "The schema references more than {REFERENCES_MAX} schemas or {REFERENCED_BYTES_MAX} bytes"
-                    )));
-                }
-                self.require_version(&subject, Some(version)).await?;
-                match self.service().version(&subject, version, reference.version > 0, TextForm::Stored).await
-                {
-                    Ok(found) => {
-                        bytes += found.schema.schema.len();
-                        pending.push((subject.context().clone(), found.schema.references));
-                    }
-                    Err(error) if error.is_not_found() => {}
-                    Err(error) => return Err(error),
-                }
-            }
-        }
+        let authorize = move |referenced: Subject, version: VersionSelector| async move {
+            self.require_version(&referenced, Some(version)).await
+        };
+        let resolved = self.service().resolve_references(subject.context(), references, authorize).await?;
+        *references = resolved;
         Ok(())
     }
 }

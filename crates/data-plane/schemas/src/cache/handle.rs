@@ -15,7 +15,7 @@ use common::{
 };
 use futures_util::FutureExt as _;
 use http_api::schemas::TextForm;
-use registry::{RegistryError, Scope, Subject, VersionSelector};
+use registry::{RegistryCode, RegistryError, Scope, Subject, VersionSelector};
 use runtime::{
     Tasks, blocking, budget::Turns, connections::current_client, lock::abort_if_poisoned, memory::MemoryShare,
 };
@@ -134,9 +134,14 @@ impl SchemaCache {
         text.map_err(RegistryError::invalid_schema)
     }
 
-    /// Removes the schemas of a subject. Call it after a permanent deletion.
-    pub fn forget(&self, subject: &Subject) {
-        self.lock().forget(subject);
+    /// Removes the schemas of a subject if its permanent deletion may have taken effect.
+    ///
+    /// Each broker that handles the request calls it with the HTTP `status` of the response. Other
+    /// outcomes must not clear the cache, which validation needs while the owner changes.
+    pub fn observe_deletion(&self, subject: &Subject, status: u16, may_delete: bool) {
+        if status == 200 || (status == RegistryCode::OUTCOME_UNKNOWN.status() && may_delete) {
+            self.lock().forget(subject);
+        }
     }
 
     /// Returns the memory of all entries, in bytes.

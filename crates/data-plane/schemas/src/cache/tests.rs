@@ -126,6 +126,28 @@ async fn a_hint_selects_the_context_and_is_not_a_filter() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_possible_deletion_clears_the_cache() {
+    let (owner, cache) = FakeOwner::with_cache();
+    owner.add("a", 1, Avro, "text");
+    // The status, and whether it clears the cache without and with the permission to delete.
+    let cases = [
+        (RegistryCode::DENIED.status(), [false, false]),
+        (RegistryCode::SUBJECT_NOT_FOUND.status(), [false, false]),
+        (RegistryCode::UNAVAILABLE.status(), [false, false]),
+        (RegistryCode::OUTCOME_UNKNOWN.status(), [false, true]),
+        // `report` mode needs no permission.
+        (200, [true, true]),
+    ];
+    for (status, expected) in cases {
+        for (may_delete, clears) in [false, true].into_iter().zip(expected) {
+            text(&cache, 1, "").await.unwrap();
+            cache.observe_deletion(&"a".parse().unwrap(), status, may_delete);
+            assert_eq!(cache.memory_bytes() == 0, clears, "{status}, {may_delete}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_response_from_before_a_deletion_does_not_restore_the_schema() {
     let (owner, cache) = FakeOwner::with_cache();
     for (subject, id) in [("a", 1), ("a", 2), ("b", 3)] {
@@ -135,7 +157,7 @@ async fn a_response_from_before_a_deletion_does_not_restore_the_schema() {
     let delete = async {
         sleep(ROUND_TRIP / 2).await;
         owner.state().versions.drain(..2);
-        cache.forget(&"a".parse().unwrap());
+        cache.observe_deletion(&"a".parse().unwrap(), 200, true);
     };
     assert_eq!(tokio::join!(text(&cache, 2, ""), delete).0, ok("text"));
     assert_eq!([text(&cache, 1, "").await, text(&cache, 2, "").await], [NOT_FOUND, NOT_FOUND]);
@@ -232,7 +254,7 @@ async fn evicted_schemas_count_until_their_requests_end() {
     evicted.transfer(&"User:other".parse().unwrap());
     cache.parse(&schema).await.unwrap();
     drop(evicted);
-    cache.forget(&"a".parse().unwrap());
+    cache.observe_deletion(&"a".parse().unwrap(), 200, true);
     assert_eq!(cache.memory_bytes(), 0);
     assert_eq!(cache.parsed.used(), schema.parsed().unwrap().memory_bytes());
     drop(schema);

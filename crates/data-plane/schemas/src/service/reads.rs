@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use common::{
     SchemaId,
-    schemas::{SchemaKey, SchemaReference},
+    schemas::{REFERENCED_BYTES_MAX, REFERENCES_MAX, SchemaKey, SchemaReference},
 };
 use http_api::schemas::{RegistryQuery, TextForm};
 use registry::{
@@ -150,14 +150,50 @@ impl SchemaService {
     }
 
     /// Returns the references of a schema in `context` with a number in place of each -1.
-    pub async fn resolve_references(
+    ///
+    /// It calls `authorize` for each version that they reach, directly or not. A denial takes
+    /// precedence over an invalid reference, whose error reveals which versions exist.
+    pub async fn resolve_references<F: Future<Output = Result<(), RegistryError>>>(
         &self,
         context: &ContextName,
         references: &[SchemaReference],
+        authorize: impl Fn(Subject, VersionSelector) -> F,
     ) -> Result<Vec<SchemaReference>, RegistryError> {
-        let context = context.clone();
-        let references = references.to_vec();
-        self.store.read(move |registry| Ok(registry.resolve(&context, &references)?.direct)).await
+        let name = context.clone();
+        let direct = references.to_vec();
+        let resolved = self.store.read(move |registry| Ok(registry.resolve(&name, &direct)?.direct)).await;
+        let mut pending = vec![(context.clone(), resolved.as_deref().unwrap_or(references).to_vec())];
+        let mut known = BTreeSet::new();
+        let mut bytes = 0;
+        while let Some((context, references)) = pending.pop() {
+            for reference in references {
+                // The resolution reports invalid and missing references.
+                let Ok(subject) = Subject::parse_in(&reference.subject, &context) else { continue };
+                let version = if reference.version > 0 {
+                    VersionSelector::Number(reference.version)
+                } else {
+                    VersionSelector::Latest
+                };
+                if !known.insert((subject.clone(), reference.version)) {
+                    continue;
+                }
+                if known.len() > REFERENCES_MAX || bytes > REFERENCED_BYTES_MAX {
+                    return Err(RegistryError::too_large(format!(
+                        "The schema references more than {REFERENCES_MAX} schemas or {REFERENCED_BYTES_MAX} bytes"
+                    )));
+                }
+                authorize(subject.clone(), version).await?;
+                match self.version(&subject, version, reference.version > 0, TextForm::Stored).await {
+                    Ok(found) => {
+                        bytes += found.schema.schema.len();
+                        pending.push((subject.context().clone(), found.schema.references));
+                    }
+                    Err(error) if error.is_not_found() => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        resolved
     }
 
     /// Returns the subjects that these versions reference, directly or indirectly.
