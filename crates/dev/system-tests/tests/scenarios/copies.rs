@@ -94,8 +94,12 @@ fn command_for_the_rest(error: &str) -> &str {
 async fn a_copy_inherits_the_deny_acls_of_all_its_sources() {
     let (cluster, shell) = start().await;
     run(&shell, &words("topic copy orders first")).await;
+    create(&cluster, &shell, "second").await;
     run(&shell, &words("topic copy first second")).await;
-    let acls = cluster.client().call(&api::acls(&access::AclFilter::default())).await.unwrap().acls;
+    let broker = cluster.client().call(&api::brokers()).await.unwrap().remove(0);
+    let list = cluster.client().call(&api::acls(&access::AclFilter::default())).await.unwrap();
+    assert!(broker.metadata_version >= Some(list.metadata_version), "the copy waits for the broker");
+    let acls = list.acls;
     let mut sources: Vec<_> =
         acls.iter().map(|acl| (&*acl.resource_name, acl.source_topic().unwrap())).collect();
     sources.sort_unstable();

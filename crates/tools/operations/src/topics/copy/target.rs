@@ -48,7 +48,7 @@ impl Target<'_> {
         );
         if is_missing {
             // Brokers apply changes in order, so the topic never exists without these ACLs.
-            self.inherit_denials(source).await?;
+            self.inherit_denials(source, false).await?;
         }
         let is_new = is_missing && self.create(source).await?;
         let topic = self.cluster.topic(name).await.map_err(|error| {
@@ -66,15 +66,15 @@ impl Target<'_> {
             )));
         }
         // An existing topic keeps its ACLs if the checks refuse the copy.
-        if !is_missing {
-            self.inherit_denials(source).await?;
+        if !is_new {
+            self.inherit_denials(source, true).await?;
         }
         Ok(partitions)
     }
 
-    async fn inherit_denials(&self, source: &TopicMetadata) -> Result<(), Failure> {
+    async fn inherit_denials(&self, source: &TopicMetadata, exists: bool) -> Result<(), Failure> {
         if let Some(warning) =
-            denials::inherit(self.connection, self.cluster, &source.name, self.name).await?
+            denials::inherit(self.connection, self.cluster, &source.name, self.name, exists).await?
         {
             (self.notify)(&warning);
         }
