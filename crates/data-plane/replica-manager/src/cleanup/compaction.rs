@@ -191,7 +191,7 @@ fn compaction_options(partition: &Partition, config: &TopicConfig) -> Compaction
 mod tests {
     use bytes::Bytes;
     use commit_log::disk::sim::SimDisk;
-    use record_batch::BatchBuilder;
+    use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
     use replica::Acks;
 
     use super::*;
@@ -217,6 +217,28 @@ mod tests {
         let log = &state.running().unwrap().log;
         assert!(log.size_bytes() * 4 < before, "{} of {before} bytes are left", log.size_bytes());
         assert_eq!(log.log_end(), Offset(200), "offsets do not change");
+    }
+
+    #[test]
+    fn a_retry_is_judged_by_its_timestamp_only_if_its_records_are_gone() {
+        let partition = leader(&SimDisk::new(), &[("cleanup.policy", "compact"), ("segment.bytes", "1024")]);
+        let stamped = |id, time_ms, key: &[u8]| -> Bytes {
+            let stamp = ProducerStamp { id: ProducerId(id), epoch: 0, base_sequence: 0 };
+            let mut builder = BatchBuilder::default().producer(stamp);
+            builder.record(time_ms, Some(key), Some(b"value")).build(Offset(0)).unwrap().into()
+        };
+        let newer = (0..100).map(|round| batch(b"a", &[round; 50]));
+        for batch in [stamped(1, 5, b"a"), stamped(2, 5, b"b")].into_iter().chain(newer) {
+            partition.produce(batch, Acks::All).unwrap();
+        }
+        while partition.flush() {}
+        assert!(!partition.checkpoint());
+        Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
+        let mut state = partition.lock();
+        let log = &state.running().unwrap().log;
+        let is_retry = |id, time_ms, key| log.is_true_retry(&stamped(id, time_ms, key), Offset(0));
+        assert!(is_retry(1, 5, b"a") && !is_retry(1, 6, b"a"));
+        assert!(is_retry(2, 6, b"b") && !is_retry(2, 5, b"c"));
     }
 
     /// Checks that a compaction removes nothing if `event` occurs while it runs.

@@ -221,6 +221,16 @@ mod tests {
     }
 
     #[test]
+    fn a_request_of_another_source_is_a_retry_only_with_the_same_records() {
+        let partition = leader(&[ME]);
+        let mut forged = BatchBuilder::default().producer(request(0, 4));
+        let forged = forged.record(1_000, None, Some(b"forged")).build(Offset(0)).unwrap();
+        partition.produce(forged.into(), Acks::None).unwrap();
+        assert!(!is_retry(&partition, request(0, 2)));
+        assert!(is_retry(&partition, request(0, 2)) && is_retry(&partition, request(0, 6)));
+    }
+
+    #[test]
     fn a_producer_with_an_uncommitted_batch_is_not_idle() {
         // The follower never fetches.
         let partition = leader(&[ME, BrokerId(2)]);

@@ -55,7 +55,9 @@ fn from_refused_batch(refused: &RejectedBatch) -> ErrorCode {
 fn from_producer_error(refused: ProducerError) -> ErrorCode {
     match refused {
         ProducerError::Fenced { .. } | ProducerError::LateMarker { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
-        ProducerError::OutOfOrder { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ProducerError::OutOfOrder { .. } | ProducerError::SequenceTaken { .. } => {
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+        }
         ProducerError::OutsideTransaction { .. } => ErrorCode::INVALID_TXN_STATE,
         ProducerError::CoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
         // All clients retry the batch after this code.

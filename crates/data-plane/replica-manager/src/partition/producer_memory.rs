@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use commit_log::{Log, PRODUCERS_KEPT};
+use commit_log::{Log, PRODUCERS_KEPT, ProducerError};
 use common::{
     Offset,
     pool::{Charge, Class, Owner, Pool, Shares},
@@ -138,6 +138,10 @@ struct ActiveProducer {
     written_ms: i64,
     /// The offset of the last batch, if it was appended.
     offset: Offset,
+    /// The end of the log when this owner began to use the id.
+    since: Offset,
+    /// Whether a batch has failed [`ProducerMemory::check_duplicate`].
+    has_differed: bool,
 }
 
 impl ProducerMemory {
@@ -165,6 +169,31 @@ impl ProducerMemory {
             return Ok(());
         }
         Err(PartitionError::NothingAppended(format!("another user is writing with the producer id {}", id.0)))
+    }
+
+    /// Checks a user's batch that has the sequence numbers of the one at `offset`. Someone else may
+    /// have written that one, if it precedes this leader's `epoch_start` or the user's turn with
+    /// the id. `is_retry` then compares them.
+    ///
+    /// # Errors
+    /// After one difference, all such batches fail until the producer is idle. A user could
+    /// otherwise guess records that it may not read.
+    pub(crate) fn check_duplicate(
+        &mut self,
+        producer: ProducerStamp,
+        offset: Offset,
+        epoch_start: Offset,
+        is_retry: impl FnOnce() -> bool,
+    ) -> Result<(), ProducerError> {
+        let Some(active) = self.active.get_mut(&producer.id) else { return Ok(()) };
+        if !matches!(active.charge.owner(), Owner::User(_)) || offset >= active.since.max(epoch_start) {
+            return Ok(());
+        }
+        active.has_differed = active.has_differed || !is_retry();
+        if active.has_differed {
+            return Err(ProducerError::SequenceTaken { id: producer.id, sequence: producer.base_sequence });
+        }
+        Ok(())
     }
 
     /// Charges the producer of a batch to its client, unless it already is.
@@ -201,7 +230,9 @@ impl ProducerMemory {
             )));
         };
         self.active_counts.charge(owner, 1);
-        let active = ActiveProducer { charge, written_ms: now_ms, offset: log.log_end() };
+        let end = log.log_end();
+        let active =
+            ActiveProducer { charge, written_ms: now_ms, offset: end, since: end, has_differed: false };
         if let Some(replaced) = self.active.insert(producer.id, Box::new(active)) {
             self.active_counts.refund(replaced.charge.owner(), 1);
         }

@@ -61,9 +61,9 @@ impl LeadershipCheck {
         arrived: Instant,
     ) -> PartitionError {
         match error {
-            PartitionError::Refused(RejectedBatch::Producer(ProducerError::OutOfOrder { .. })) => {
-                Self::confirm_current(partition, arrived).await.err().unwrap_or(error)
-            }
+            PartitionError::Refused(RejectedBatch::Producer(
+                ProducerError::OutOfOrder { .. } | ProducerError::SequenceTaken { .. },
+            )) => Self::confirm_current(partition, arrived).await.err().unwrap_or(error),
             _ => error,
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commit_log::{AppendedBatch, Log, Origin, TransactionGuard};
+use commit_log::{AppendedBatch, Log, Origin, RejectedBatch, TransactionGuard};
 use common::{LeaderEpoch, Offset};
 use replica::{AckStatus, Acks, Leader, Replica};
 use runtime::connections::current_client;
@@ -111,7 +111,8 @@ impl Partition {
             let why = "lost records are being restored, and this batch may be one of them; retry";
             return Err(PartitionError::Storage(why.to_owned()).before_append());
         }
-        let results = log.append_guarded(&[batch], leader.leader_epoch(), origin, guard, now.wall);
+        let batches = [batch];
+        let results = log.append_guarded(&batches, leader.leader_epoch(), origin, guard, now.wall);
         let mut results = match results {
             Ok(results) => results,
             Err(error) => {
@@ -126,6 +127,16 @@ impl Partition {
         let log_start = log.log_start();
         let end = appended.last_offset + 1;
         let condition = ack_condition(log, leader, acks, end);
+        if appended.duplicate
+            && let Some(producer) = producer
+        {
+            let epoch_start = leader.epoch_start();
+            let deleted_until = state.desired.tier().log_start(log_start);
+            let Running { log, producers, .. } = state.running()?;
+            let is_retry = || log.is_true_retry(&batches[0], deleted_until);
+            let checked = producers.check_duplicate(producer, appended.base_offset, epoch_start, is_retry);
+            checked.map_err(RejectedBatch::from)?;
+        }
         // Added before the lock is released, because a flush thread could complete it at once.
         let ack = condition.map(|condition| state.acks.add(condition, end));
         self.handle_append(&mut state);

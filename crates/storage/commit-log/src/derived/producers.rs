@@ -60,6 +60,13 @@ pub enum ProducerError {
         /// Last sequence number of the producer; -1 if it has none in this epoch.
         last: i32,
     },
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER (45): the batch looks like a retry, but may have other records.
+    #[error("producer {id} sent sequence number {sequence} again, but not with the stored records")]
+    SequenceTaken {
+        id: ProducerId,
+        /// Sequence number of the first record.
+        sequence: i32,
+    },
     /// INVALID_TXN_STATE (48): the batch is not part of its producer's open transaction.
     #[error("producer {id} sent a non-transactional batch during a transaction")]
     OutsideTransaction { id: ProducerId },
@@ -217,6 +224,7 @@ impl Producers {
     ///
     /// A producer starts at sequence number 0 again if a topic was gone, or has another name. A
     /// batch that is below `restored_end` therefore has a duplicate only if `is_equal` confirms it.
+    /// So does a single request from another source, because users can make their ids collide.
     pub(crate) fn check_batch(
         &self,
         header: &BatchHeader,
@@ -225,15 +233,21 @@ impl Producers {
     ) -> Result<Admission, ProducerError> {
         let Some(stamp) = header.producer() else { return Ok(Admission::Append) };
         let Some(entry) = self.entries.get(&stamp.id) else { return Ok(Admission::Append) };
+        let is_request = stamp.id.is_of_request();
         // The id of a single-request producer depends on its records.
-        let is_certain =
-            |known: &ProducerBatch| known.base_offset >= restored_end || stamp.id.is_of_request();
+        let is_certain = |known: &ProducerBatch| {
+            if is_request { stamp.epoch == entry.epoch } else { known.base_offset >= restored_end }
+        };
         if let Some(known) = entry.find(header, stamp).filter(|known| is_certain(known) || is_equal(known)) {
             return Ok(Admission::Duplicate {
                 base_offset: known.base_offset,
                 last_offset: known.last_offset,
                 timestamp_ms: known.timestamp_ms,
             });
+        }
+        // Sources have no order, so none of them fences another.
+        if is_request && stamp.epoch != entry.epoch && entry.open.is_none() {
+            return Ok(Admission::Append);
         }
         self.check_epoch(stamp.id, stamp.epoch)?;
         if header.attributes.is_transactional() && !self.knows_sequence(stamp) {

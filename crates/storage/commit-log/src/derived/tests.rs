@@ -96,7 +96,8 @@ fn floods_in_a_partition_do_not_displace_the_request_of_another_source() {
     assert_eq!(derived.producers.requests().count(), 16_384);
     assert_eq!(check(&derived, request(1, 2), 1), Ok(Admission::Append));
     for source in [0, 1, 2] {
-        let retry = check(&derived, request(0, source), 1);
+        let header = data(request(0, source), 1, false, 1_000).header;
+        let retry = derived.producers.check_batch(&header, Offset(0), |_| source != 1);
         assert!(matches!(retry, Ok(Admission::Duplicate { base_offset: Offset(0), .. })), "{source}");
     }
 }

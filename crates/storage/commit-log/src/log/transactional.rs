@@ -85,16 +85,44 @@ impl Log {
         later.map_or_else(|| self.log_end(), |(_, start)| *start)
     }
 
+    /// Reads the batch at `offset`. Returns its header, and whether the rest equals that of
+    /// `batch`. Only retries whose first attempt is in doubt need this read.
+    fn compare_stored(&self, batch: &[u8], offset: Offset) -> Option<(BatchHeader, bool)> {
+        let read = self.plan_read(offset, self.log_end(), 1).and_then(ReadPlan::read).ok()?;
+        let (stored, _) = Batch::split_first(read.pieces.first()?).ok()?;
+        let is_equal = stored.bytes().get(HEADER_BYTES..) == batch.get(HEADER_BYTES..);
+        (stored.header().base_offset == offset).then(|| (*stored.header(), is_equal))
+    }
+
     /// Whether the batch at `offset` has the records of `batch`. In case of doubt it does not,
-    /// because a duplicate is better than a loss. Only retries across a restoration need this read.
+    /// because a duplicate is better than a loss. Each attempt of a single request has a new time.
     fn has_records_of(&self, batch: &[u8], header: &BatchHeader, offset: Offset) -> bool {
-        let read = self.plan_read(offset, self.log_end(), 1).and_then(ReadPlan::read);
-        let stored = read.ok().and_then(|read| read.pieces.into_iter().next()).unwrap_or_default();
-        Batch::split_first(&stored).is_ok_and(|(stored, _)| {
-            stored.header().base_offset == offset
-                && stored.header().base_timestamp_ms == header.base_timestamp_ms
-                && stored.bytes().get(HEADER_BYTES..) == batch.get(HEADER_BYTES..)
+        let is_request = ProducerId(header.producer_id).is_of_request();
+        self.compare_stored(batch, offset).is_some_and(|(stored, is_equal)| {
+            is_equal && (is_request || stored.base_timestamp_ms == header.base_timestamp_ms)
         })
+    }
+
+    /// Whether `batch` is a retry, and has the records of the batch with its sequence numbers. The
+    /// timestamps may differ, because kafkajs renews them for a retry.
+    ///
+    /// If that batch was compacted or is below `deleted_until`, only its timestamp is left to
+    /// compare. A writer who can have a forged batch removed can remove the true one, too.
+    pub fn is_true_retry(&self, batch: &[u8], deleted_until: Offset) -> bool {
+        let Ok(header) = BatchHeader::parse(batch) else { return false };
+        let Ok(Admission::Duplicate { base_offset, timestamp_ms, .. }) =
+            self.check_producer(batch, &header, None)
+        else {
+            return false;
+        };
+        let is_removed = match self.compare_stored(batch, base_offset) {
+            Some((_, true)) => return true,
+            Some((stored, false)) => {
+                stored.record_count < header.record_count || stored.attributes.has_delete_horizon()
+            }
+            None => base_offset < deleted_until || self.was_ever_compacted(),
+        };
+        is_removed && timestamp_ms == header.max_timestamp_ms
     }
 
     /// Whether a client's batch is a retry of one that the log has.
