@@ -35,8 +35,7 @@ pub struct ConsoleOptions {
     /// The base URLs of the metadata nodes, at least one.
     pub nodes: Vec<String>,
     /// Verifies the certificates of a TLS cluster's processes. It must be
-    /// [anonymous](Tls::load_anonymous), because each request has only the permissions of the user
-    /// who sent it.
+    /// [anonymous](Tls::load_anonymous), so that each request has only its sender's permissions.
     pub tls: Option<Arc<Tls>>,
     /// Whether the cluster is known to check permissions. The console then sends no requests before
     /// a browser connects, because the audit log would record them as refusals.

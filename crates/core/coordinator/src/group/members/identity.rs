@@ -1,7 +1,7 @@
 //! A member belongs to the user who joined with its id.
 //!
-//! Clients choose member ids, and others can read them. A member's subscription or topology decides
-//! what its client does with its permissions, so another user must not change it unnoticed:
+//! Clients choose member ids, and others can read them. A client acts on its member's subscription
+//! or topology with its own permissions, so changes by other users must be detected:
 //!
 //! - A join makes its user the owner, and replaces the subscription or topology.
 //! - In heartbeats of other users, the member is unknown. A client that has lost it joins again.
