@@ -1,6 +1,8 @@
 //! Real object stores, accessed through the `object_store` crate.
 
 use std::{
+    fs::{self, File},
+    io::{self, ErrorKind, Write as _},
     ops::Range,
     os::unix::fs::MetadataExt as _,
     path::{Path as FilePath, PathBuf},
@@ -15,6 +17,7 @@ use object_store::{
     aws::AmazonS3Builder, azure::MicrosoftAzureBuilder, gcp::GoogleCloudStorageBuilder,
     local::LocalFileSystem, path::Path,
 };
+use runtime::blocking;
 
 use crate::{
     ObjectInfo, StorageAddress, StorageError, checksum::UploadChecksums, connector::StorageConnector,
@@ -68,7 +71,8 @@ impl RemoteStorage {
         let url = match StorageAddress::parse(address)? {
             StorageAddress::Service(url) => url,
             StorageAddress::Directory(directory) => {
-                std::fs::create_dir_all(&directory).map_err(|error| invalid(error.to_string()))?;
+                fs::create_dir_all(&directory).map_err(|error| invalid(error.to_string()))?;
+                let directory = directory.canonicalize().map_err(|error| invalid(error.to_string()))?;
                 let store = LocalFileSystem::new_with_prefix(&directory)
                     .map_err(|error| invalid(error.to_string()))?;
                 return Ok(Self {
@@ -123,6 +127,19 @@ impl RemoteStorage {
     pub(crate) async fn put(&self, name: &str, pieces: Vec<Bytes>) -> Result<(), StorageError> {
         let put = self.store.put(&self.path(name), PutPayload::from_iter(pieces)).await;
         put.map(drop).map_err(|error| from_write_error(name, &error))
+    }
+
+    pub(crate) async fn put_in_existing_directory(
+        &self,
+        name: &str,
+        bytes: Bytes,
+    ) -> Result<(), StorageError> {
+        let Some(directory) = &self.directory else { return self.put(name, vec![bytes]).await };
+        let (path, name) = (directory.join(name), name.to_owned());
+        blocking::run(move || write_file(&path, &bytes)).await.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => StorageError::NotFound { name },
+            _ => StorageError::Unavailable { name, reason: error.to_string() },
+        })
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, StorageError> {
@@ -192,6 +209,28 @@ impl Upload {
     pub(crate) async fn abort(mut self) {
         let _ = self.upload.abort().await;
     }
+}
+
+/// Writes a file atomically and durably. `object_store` would create missing directories.
+fn write_file(path: &FilePath, bytes: &[u8]) -> io::Result<()> {
+    let mut number = 1_u64;
+    let (mut file, staged) = loop {
+        // Listings omit names of this form. Another process may be writing the same object.
+        let mut staged = path.as_os_str().to_owned();
+        staged.push(format!("#{number}"));
+        match File::create_new(&staged) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            file => break (file?, staged),
+        }
+    };
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    // Some FUSE file systems upload a file only when it is closed.
+    drop(file);
+    if let Err(error) = written.and_then(|()| fs::rename(&staged, path)) {
+        let _ = fs::remove_file(&staged);
+        return Err(error);
+    }
+    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 /// Amazon S3 refuses uploads without a checksum if the bucket has object lock. SHA-256 costs

@@ -69,6 +69,17 @@ impl ObjectStorage {
         }
     }
 
+    /// Like [`put`](Self::put), but creates no directory, so an empty mount point stays empty.
+    ///
+    /// # Errors
+    /// Also returns [`StorageError::NotFound`] if a file system lacks the object's directory.
+    pub async fn put_in_existing_directory(&self, name: &str, bytes: Bytes) -> Result<(), StorageError> {
+        match &self.backend {
+            Backend::Remote(remote) => remote.put_in_existing_directory(name, bytes).await,
+            Backend::Simulated(simulated) => simulated.put(name, &bytes),
+        }
+    }
+
     /// Reads a whole object.
     pub async fn get(&self, name: &str) -> Result<Bytes, StorageError> {
         self.get_part(name, None).await

@@ -163,7 +163,30 @@ impl TierReader {
         }
         let mut published = manifest.clone();
         published.provisional = false;
-        self.storage().put(&partition.manifest(pointer), published.encode()).await?;
+        self.storage().put_in_existing_directory(&partition.manifest(pointer), published.encode()).await?;
         self.download_manifest(partition, pointer).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::{PartitionId, TopicId};
+    use object_storage::ObjectStorage;
+    use runtime::Tasks;
+
+    use super::*;
+
+    /// The mount has disappeared since the provisional manifest was read.
+    #[tokio::test]
+    async fn a_manifest_is_not_marked_as_published_in_an_empty_mount_point() {
+        let mount_point = tempfile::tempdir().unwrap();
+        let storage = ObjectStorage::open(mount_point.path().to_str().unwrap(), []).unwrap();
+        let reader = TierReader::new(storage, &Tasks::new(), 1 << 20);
+        let partition = TierPartition { topic_id: TopicId(Uuid::from_u128(7)), partition: PartitionId(0) };
+        let mut manifest = TierManifest::new(Vec::new());
+        manifest.provisional = true;
+        let marked = reader.mark_published(partition, &TierPointer::empty(Offset(0)), &manifest).await;
+        assert_eq!(mount_point.path().read_dir().unwrap().count(), 0);
+        assert!(matches!(marked, Err(TierError::Storage(StorageError::NotFound { .. }))), "{marked:?}");
     }
 }

@@ -340,7 +340,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
     async fn write_manifest(&self, pointer: &TierPointer, manifest: TierManifest) -> Result<(), TierError> {
         let name = self.partition.manifest(pointer);
         let bytes = manifest.with_pointer(pointer).encode();
-        self.storage().put(&name, bytes.clone()).await?;
+        self.storage().put_in_existing_directory(&name, bytes.clone()).await?;
         if self.storage().get(&name).await? != bytes {
             self.discard([name.clone()]).await;
             return Err(TierError::damaged(

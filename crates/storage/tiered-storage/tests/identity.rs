@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic here is a failed test")]
 
-use std::ops::Range;
+use std::{fs, ops::Range};
 
 use bytes::Bytes;
 use commit_log::AbortedTransaction;
 use common::{LeaderEpoch, Offset, PartitionId, QuorumId, TierPointer, TopicId, TopicName};
-use object_storage::SimulatedStorage;
+use object_storage::{ObjectStorage, SimulatedStorage};
 use record_batch::BatchBuilder;
 use runtime::Tasks;
 use tiered_storage::{
@@ -136,4 +136,22 @@ async fn only_the_store_with_the_objects_gets_the_identity_of_a_cluster() {
     new.confirm(&writer.reader).await.unwrap();
     storage.lose(&find(&storage, MANIFEST));
     own.confirm(&writer.reader).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_deletion_writes_no_manifest_into_an_empty_mount_point() {
+    let directory = tempfile::tempdir().unwrap();
+    let [store, unmounted] = ["store", "unmounted"].map(|name| directory.path().join(name));
+    let storage = ObjectStorage::open(store.to_str().unwrap(), []).unwrap();
+    let reader = TierReader::new(storage, &Tasks::new(), 1 << 20);
+    let mut writer = TierWriter { reader, pointer: None, ..copy(0).await.1 };
+    writer.copy(COPIED.start, COPIED.end, 1).await.unwrap();
+    // This puts the manifest into the cache.
+    writer.copied_bytes().await.unwrap();
+
+    fs::rename(&store, &unmounted).unwrap();
+    fs::create_dir(&store).unwrap();
+    assert!(writer.delete_before(Offset(1)).await.unwrap_err().is_loss());
+    fs::rename(&unmounted, &store).unwrap();
+    writer.delete_before(Offset(1)).await.unwrap();
 }
