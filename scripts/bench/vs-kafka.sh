@@ -6,7 +6,8 @@
 # DMQ is the path of an existing binary; without it, the script builds one. The data of both systems
 # is in TMPDIR. docs/reference/benchmarks.md describes the method.
 #
-# Needs Linux, Java 17, mvn, Go, a C compiler, and python3 with venv.
+# Needs Linux, Java 17, mvn, Go, a C compiler, and python3 with venv. The workloads `*-librdkafka`
+# also need that library and its headers.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

@@ -1,7 +1,8 @@
 // Kafka-load sends one workload to any Kafka-compatible cluster and prints one line of JSON.
 //
-// The last argument selects a function of `commands`. A measurement prints the lines "begin" and
+// The first argument selects a function of `commands`. A measurement prints the lines "begin" and
 // "end" around its window, so that the caller can read the counters of the servers and the disk.
+// Further arguments are a command that runs the producers with another client library.
 //
 // Each producer is a separate client with its own connections, as separate application instances
 // are. With -rate, latency counts from the moment at which a record was due, so a stall of the
@@ -39,11 +40,37 @@ var (
 	linger     = flag.Duration("linger", 5*time.Millisecond, "linger of the producers")
 	warmUp     = flag.Duration("warm-up", 3*time.Second, "time that is not measured")
 	duration   = flag.Duration("duration", 10*time.Second, "time that is measured")
-	consume    = flag.Bool("consume", false, "also read the records, and report the end-to-end latency")
+	consumers  = flag.Int("consumers", 0, "clients that each read all records, for the end-to-end latency")
+	codec      = flag.String("codec", "none", "none, gzip, snappy, lz4 or zstd")
 	records    = flag.Int("records", 1, "records that `fill` writes to each partition")
 )
 
-var epoch = time.Now()
+var codecs = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+// values returns the bytes from which producers cut their records. With a codec, these are JSON
+// events, because zeros compress far better than real records.
+var values = sync.OnceValue(func() (text []byte) {
+	if *codec == "none" {
+		return make([]byte, *size+1)
+	}
+	states := []string{"created", "paid", "shipped", "returned"}
+	for len(text) < 8<<20 {
+		text = fmt.Appendf(text, `{"order":"%016x","customer":%d,"state":%q,"amount":%d.%02d,"currency":"EUR"}`,
+			rand.Uint64(), rand.N(1_000_000), states[rand.N(len(states))], rand.N(500), rand.N(100))
+	}
+	return text
+})
+
+// now reads the wall clock, which external producers share.
+func now() time.Duration { return time.Duration(time.Now().UnixNano()) }
+
+// age returns the time since a record was due. Its value starts with that moment.
+func age(record *kgo.Record) time.Duration {
+	return now() - time.Duration(binary.BigEndian.Uint64(record.Value))
+}
 
 // latencies collects the samples that end inside the measured window.
 type latencies struct {
@@ -53,11 +80,10 @@ type latencies struct {
 
 var measuring atomic.Bool
 
-func (l *latencies) add(value []byte) {
+func (l *latencies) add(latency time.Duration) {
 	if measuring.Load() {
-		due := time.Duration(binary.BigEndian.Uint64(value))
 		l.Lock()
-		l.samples = append(l.samples, time.Since(epoch)-due)
+		l.samples = append(l.samples, latency)
 		l.Unlock()
 	}
 }
@@ -89,6 +115,9 @@ func main() {
 	if !ok {
 		log.Fatalf("unknown command %q; use create, fill, measure, backlog or delete", flag.Arg(0))
 	}
+	if _, ok := codecs[*codec]; !ok {
+		log.Fatalf("unknown codec %q; use none, gzip, snappy, lz4 or zstd", *codec)
+	}
 	check("print the result", json.NewEncoder(os.Stdout).Encode(command()))
 }
 
@@ -103,11 +132,15 @@ func measure() result {
 	var failed atomic.Int64
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	if *consume {
+	for range *consumers {
 		go read(ctx, *topic, &received)
 	}
-	for range *producers {
-		go write(ctx, *topic, &acknowledged, &failed)
+	if command := flag.Args()[1:]; len(command) > 0 {
+		startExternal(ctx, command, &acknowledged, &failed)
+	} else {
+		for range *producers {
+			go write(ctx, values(), &acknowledged, &failed)
+		}
 	}
 	time.Sleep(*warmUp)
 	fmt.Println("begin")
@@ -122,9 +155,9 @@ func measure() result {
 	written := float64(acknowledged.report(out, "ack"))
 	out["recordsPerSecond"] = round(written / seconds)
 	out["bytes"] = written * float64(*size)
-	if *consume && *rate > 0 {
+	if *consumers > 0 && *rate > 0 {
 		// Records that never arrive have no latency, so an overloaded cluster could look fast.
-		arrived := float64(received.report(out, "endToEnd"))
+		arrived := float64(received.report(out, "endToEnd")) / float64(*consumers)
 		out["rateReached"] = min(written, arrived) / seconds / float64(*rate)
 	}
 	return out
@@ -133,7 +166,7 @@ func measure() result {
 func connect(options ...kgo.Opt) *kgo.Client {
 	common := []kgo.Opt{
 		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
-		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerBatchCompression(codecs[*codec]),
 		kgo.DisableClientMetrics(),
 		kgo.MetadataMinAge(200 * time.Millisecond),
 	}
@@ -142,26 +175,31 @@ func connect(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func write(ctx context.Context, topic string, acknowledged *latencies, failed *atomic.Int64) {
+// interval returns the time between two records of one producer.
+func interval() time.Duration {
+	if *rate == 0 {
+		return 0
+	}
+	return time.Second * time.Duration(*producers) / time.Duration(*rate)
+}
+
+func write(ctx context.Context, values []byte, acknowledged *latencies, failed *atomic.Int64) {
 	client := connect(kgo.ProducerLinger(*linger), kgo.MaxBufferedRecords((32<<20)/(*size**producers)))
 	done := func(record *kgo.Record, err error) {
 		if err == nil {
-			acknowledged.add(record.Value)
+			acknowledged.add(age(record))
 		} else if measuring.Load() {
 			failed.Add(1)
 		}
 	}
-	var interval time.Duration
-	if *rate > 0 {
-		interval = time.Second * time.Duration(*producers) / time.Duration(*rate)
-	}
-	due := time.Since(epoch) + rand.N(interval+1)
+	due := now() + rand.N(interval()+1)
 	for ctx.Err() == nil {
-		if due += interval; interval == 0 {
-			due = time.Since(epoch)
+		if due += interval(); *rate == 0 {
+			due = now()
+		} else {
+			time.Sleep(due - now())
 		}
-		time.Sleep(due - time.Since(epoch))
-		record := &kgo.Record{Topic: topic, Value: make([]byte, *size)}
+		record := &kgo.Record{Topic: *topic, Value: slices.Clone(values[rand.N(len(values)-*size):][:*size])}
 		binary.BigEndian.PutUint64(record.Value, uint64(due))
 		if *keyed {
 			record.Key = binary.BigEndian.AppendUint64(nil, rand.Uint64())
@@ -175,7 +213,7 @@ func read(ctx context.Context, topic string, received *latencies) {
 	for ctx.Err() == nil {
 		client.PollFetches(ctx).EachRecord(func(record *kgo.Record) {
 			if len(record.Value) > 0 {
-				received.add(record.Value)
+				received.add(age(record))
 			}
 		})
 	}

@@ -18,8 +18,8 @@ def task(path):
     return name, (int(user) + int(system)) / TICKS_PER_SECOND
 
 
-def resident_mib(pid):
-    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 2**20
+def memory_mib(pid, field):
+    return int(Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].partition("kB")[0]) / 1024
 
 
 def block_device():
@@ -36,6 +36,9 @@ class Window:
 
     def __init__(self, pids):
         self.pids = pids
+        for pid in pids:
+            # Resets the peak of the resident size, see proc(5).
+            Path(f"/proc/{pid}/clear_refs").write_text("5")
         self.start = self.read()
 
     def read(self):
@@ -57,7 +60,8 @@ class Window:
         result = {
             "serverCores": used["cpu"] / seconds,
             "compilerShare": used["compilers"] / used["cpu"] if used["cpu"] else 0,
-            "largestRssMiB": max(map(resident_mib, self.pids)),
+            "largestRssMiB": max(memory_mib(pid, "VmRSS") for pid in self.pids),
+            "peakRssMiB": max(memory_mib(pid, "VmHWM") for pid in self.pids),
         }
         if "writes" in used:
             result |= {

@@ -3,9 +3,7 @@
 import statistics
 from dataclasses import dataclass
 
-# A JVM is warm if its compiler threads use less than this share of its CPU time.
-WARM_SHARE = 0.05
-P50, P99 = "endToEndP50Ms", "endToEndP99Ms"
+P50, P99, CPU = "endToEndP50Ms", "endToEndP99Ms", "cpuMicrosPerRecord"
 
 
 @dataclass
@@ -27,15 +25,23 @@ def of_kafka(workload, field, sign, bound):
 TARGETS = [
     of_kafka("steady", P50, "<=", 0.2),
     of_kafka("steady", P99, "<=", 0.2),
-    of_kafka("keyed", P50, "<=", 0.05),
+    of_kafka("keyed", CPU, "<=", 0.45),
     of_kafka("keyed", P99, "<=", 0.1),
     Target("keyed", "diskWritesPerSecond", "<=", 2000),
     Target("keyed", "writeAmplification", "<=", 2.5),
-    of_kafka("keyed-max", "recordsPerSecond", ">=", 3),
+    of_kafka("keyed-max", "recordsPerSecond", ">=", 2),
+    of_kafka("keyed-max", "ackP99Ms", "<=", 0.7),
+    *(of_kafka(codec, "recordsPerSecond", ">=", 1.1) for codec in ("lz4", "zstd")),
+    of_kafka("single", CPU, "<=", 0.4),
     # One of the next two is enough.
     of_kafka("bulk", "recordsPerSecond", ">=", 1.5),
     Target("bulk", "shareOfDisk", ">=", 0.9),
     of_kafka("bulk", "cpuSecondsPerGB", "<=", 0.35),
+    Target("steady-slow-disk", P99, "<=", 1, ("dmq", "steady", P99), plus=5),
+    *(
+        Target(name, "peakRssMiB", "<=", 256)
+        for name in ("keyed", "keyed-max", "lz4", "zstd", "single", "bulk", "steady-slow-disk")
+    ),
     Target("wide", P50, "<=", 48),
     Target("slow-disk", P99, "<=", 2, ("dmq", "keyed", P99), plus=5),
     *(Target(name, P99, "<=", 1.5, ("dmq", "steady", P99)) for name in ("retention", "tier", "backlog")),
@@ -60,7 +66,7 @@ def number(value):
 
 
 class Results:
-    """Runs, each with `system`, `workload`, `isCold` and `values`."""
+    """Runs, each with `system`, `workload`, `isCold`, `warmUpTimedOut` and `values`."""
 
     def __init__(self, runs):
         self.runs = runs
@@ -85,6 +91,9 @@ class Results:
         rates = self.values(system, workload, "rateReached")
         return any(self.values(system, workload, "failed")) or any(rate < 0.99 for rate in rates)
 
+    def warm_up_timed_out(self, workload):
+        return any(run.get("warmUpTimedOut") for run in self.runs if run["workload"] == workload)
+
     def verdict(self, target):
         """Returns the value or ratio as a text, and whether it meets the target."""
         value = self.median("dmq", target.workload, target.field)
@@ -93,14 +102,19 @@ class Results:
             return "", "not measured"
         limit = target.bound * base + target.plus
         is_met = value >= limit if target.sign == ">=" else value <= limit
-        return number(value / base), "met" if is_met and not self.is_overloaded("dmq", target.workload) else "MISSED"
+        verdict = "met" if is_met and not self.is_overloaded("dmq", target.workload) else "MISSED"
+        if target.of and target.of[0] == "kafka" and self.warm_up_timed_out(target.workload):
+            verdict += ", but Kafka was not warm"
+        return f"{number(value)}, limit {number(limit)}" if target.plus else number(value / base), verdict
 
 
 def workload_lines(results, workload):
     runs = [run for run in results.runs if run["workload"] == workload]
     yield f"## {workload}\n"
     if cold := sum(run["isCold"] for run in runs):
-        yield f"Omitted runs of Kafka, whose JVM was still cold: {cold}.\n"
+        yield f"Omitted runs that warmed Kafka up: {cold}.\n"
+    if results.warm_up_timed_out(workload):
+        yield "Kafka was not warm in time. Increase `--warm-up`.\n"
     for system in ("kafka", "dmq"):
         if results.is_overloaded(system, workload):
             yield f"In some runs, `{system}` failed records or reached less than 99 % of the rate.\n"

@@ -6,10 +6,10 @@ import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 
 import slow_disk
-from clusters import DMQ, TARGET, run
+from clusters import DMQ, SCRIPTS, TARGET, run
 from counters import Window, synced_bandwidth
 
 LOAD = TARGET / "kafka-load"
@@ -17,9 +17,12 @@ REPLICAS = 3
 BACKLOG_RATE = 50_000
 SMALL_SEGMENTS = f"segment.bytes={2**20}"
 
-STEADY = {"partitions": 6, "producers": 4, "rate": 5000, "linger": 0, "consume": True}
+STEADY = {"partitions": 6, "producers": 4, "rate": 5000, "linger": 0, "consumers": 1}
 KEYED_MAX = {"partitions": 300, "producers": 50, "keyed": True}
-KEYED = KEYED_MAX | {"rate": 5000, "consume": True}
+KEYED = KEYED_MAX | {"rate": 5000, "consumers": 1}
+BULK = {"partitions": 6, "producers": 2}
+COMPRESSED = {codec: BULK | {"size": 300, "codec": codec} for codec in ("lz4", "zstd", "snappy", "gzip")}
+MAIN_LOADS = {"bulk": BULK, "lz4": COMPRESSED["lz4"], "zstd": COMPRESSED["zstd"], "keyed": KEYED}
 
 
 @dataclass
@@ -58,18 +61,35 @@ def filled_topic(cluster, size=0, **options):
         step(cluster, "delete", **options)
 
 
-def records(cluster, seconds, partitions, settings="", meanwhile=dict, **options):
+@cache
+def external_producers(library):
+    """Builds the producers that use `java` or `librdkafka`, and returns their command."""
+    sources, built = SCRIPTS / "kafka-load/producers", TARGET / f"{library}-producers"
+    if library == "librdkafka":
+        run("cc", "-O2", "-pthread", "-o", built, sources / "librdkafka.c", "-lrdkafka")
+        return [built]
+    jars = run(SCRIPTS.parent / "compat/kafka-tools.sh", "jars").strip()
+    run("javac", "-proc:none", "-cp", f"{jars}/*", "-d", built, sources / "Producers.java")
+    return ["java", "-cp", f"{built}:{jars}/*", f"-Dlog4j2.configurationFile={jars}/log4j2.properties", "Producers"]
+
+
+def records(cluster, seconds, partitions, settings="", meanwhile=dict, library=None, **options):
     with filled_topic(cluster, partitions=partitions, settings=settings) as topic:
         pids = cluster.pids()
-        times = {"duration": f"{seconds}s", "warm_up": f"{min(seconds, 3)}s"}
-        command = load_command(cluster, "measure", topic=topic, **times, **options)
+        # The JVM of the Java client starts cold in each run.
+        warm_up = 3 * min(seconds, 10) if library == "java" else min(seconds, 3)
+        command = load_command(cluster, "measure", topic=topic, duration=f"{seconds}s", warm_up=f"{warm_up}s", **options)
+        command += external_producers(library) if library else []
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
             client.stdout.readline()
             window = Window(pids)
             result = meanwhile()
             client.stdout.readline()
             result |= window.close() | json.load(client.stdout)
-    if stored := result.pop("bytes") / seconds / 1e6:
+    if result["recordsPerSecond"]:
+        result["cpuMicrosPerRecord"] = result["serverCores"] / result["recordsPerSecond"] * 1e6
+    # The client counts the bytes before compression.
+    if (stored := result.pop("bytes") / seconds / 1e6) and "codec" not in options:
         result["storedMBPerSecond"] = REPLICAS * stored
         result["cpuSecondsPerGB"] = result["serverCores"] / stored * 1000
         if "diskWrittenMBPerSecond" in result:
@@ -86,13 +106,13 @@ def grow_journal(cluster):
 def bulk(cluster, seconds):
     bandwidth = synced_bandwidth()
     cluster.settle()
-    result = records(cluster, seconds, partitions=6, producers=2)
+    result = records(cluster, seconds, **BULK)
     return result | {"shareOfDisk": result.get("storedMBPerSecond", 0) / bandwidth}
 
 
-def keyed_on_slow_disk(cluster, seconds):
+def on_slow_disk(cluster, seconds, **options):
     with slow_disk.limited_writes(cluster.pids()):
-        return records(cluster, seconds, **KEYED)
+        return records(cluster, seconds, **options)
 
 
 def backlog(cluster, seconds):
@@ -174,12 +194,25 @@ def write_and_read(cluster, seconds, tls):
 # In the order in which they run. Those that may leave Kafka overloaded or cold are last.
 WORKLOADS = {
     "steady": Workload(partial(records, **STEADY)),
+    "single": Workload(partial(records, partitions=1, producers=1, rate=200, linger=0, consumers=1)),
+    "fan-out": Workload(partial(records, partitions=6, producers=4, rate=1000, consumers=20)),
     "keyed": Workload(partial(records, **KEYED), needs_grown_journal=True),
     "keyed-light": Workload(partial(records, **KEYED | {"rate": 500})),
     "keyed-max": Workload(partial(records, **KEYED_MAX), needs_grown_journal=True),
     "bulk": Workload(bulk),
-    "bulk-small": Workload(partial(records, partitions=6, producers=2, size=100)),
-    "slow-disk": Workload(keyed_on_slow_disk, environment=slow_disk.environment, needs_grown_journal=True),
+    "bulk-small": Workload(partial(records, **BULK, size=100)),
+    **{codec: Workload(partial(records, **load), needs_grown_journal=True) for codec, load in COMPRESSED.items()},
+    **{
+        f"keyed-{codec}": Workload(partial(records, **COMPRESSED[codec] | KEYED_MAX), needs_grown_journal=True)
+        for codec in ("lz4", "zstd")
+    },
+    **{
+        f"{name}-{library}": Workload(partial(records, **load, library=library), needs_grown_journal=True)
+        for library in ("java", "librdkafka")
+        for name, load in MAIN_LOADS.items()
+    },
+    "slow-disk": Workload(partial(on_slow_disk, **KEYED), environment=slow_disk.environment, needs_grown_journal=True),
+    "steady-slow-disk": Workload(partial(on_slow_disk, **STEADY), environment=slow_disk.environment, with_kafka=False),
     "retention": Workload(partial(records, **STEADY, settings=f"{SMALL_SEGMENTS},retention.ms=1000")),
     "tier": Workload(
         partial(records, **STEADY, settings=f"{SMALL_SEGMENTS},remote.storage.enable=true,local.retention.ms=1000"),
@@ -192,7 +225,7 @@ WORKLOADS = {
     "transactions": Workload(partial(coordinator, arguments="transactions --parts sequential,concurrent,throughput")),
     "share-groups": Workload(partial(coordinator, arguments="share-groups --consumers 4 --records 1000000")),
     "rebalances": Workload(partial(coordinator, arguments="groups --parts start,join --times 3"), needs_warm_jvm=False),
-    "wide": Workload(partial(records, partitions=3000, producers=10, keyed=True, rate=2000, consume=True)),
+    "wide": Workload(partial(records, partitions=3000, producers=10, keyed=True, rate=2000, consumers=1)),
     "topics": Workload(many_topics, with_kafka=False),
     "partitions-1000": Workload(partial(idle_partitions, count=1000)),
     "partitions-10000": Workload(partial(idle_partitions, count=10_000)),
