@@ -62,6 +62,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a zigzag varint of at most 5 bytes, like `sint32` in Protocol Buffers.
+    #[inline(always)]
     pub fn varint(&mut self) -> Option<i32> {
         let before = self.len();
         // The Java client fails at a longer encoding, even of a small number.
@@ -69,7 +70,26 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a zigzag varint of at most 10 bytes, like `sint64` in Protocol Buffers.
+    #[inline(always)]
     pub fn varlong(&mut self) -> Option<i64> {
+        // Nearly all numbers of a record have one or two bytes.
+        let (raw, rest) = match self.rest {
+            [low @ ..0x80, rest @ ..] => (i64::from(*low), rest),
+            [low, high @ ..0x80, rest @ ..] => (i64::from(low & 0x7f) | i64::from(*high) << 7, rest),
+            _ => {
+                // The copy lets `self` stay in registers.
+                let mut copy = *self;
+                let value = copy.long_varlong();
+                *self = copy;
+                return value;
+            }
+        };
+        self.rest = rest;
+        Some((raw >> 1) ^ -(raw & 1))
+    }
+
+    #[cold]
+    fn long_varlong(&mut self) -> Option<i64> {
         let mut raw = 0_u64;
         for shift in (0..64).step_by(7) {
             let [byte] = self.take()?;

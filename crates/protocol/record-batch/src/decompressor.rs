@@ -3,7 +3,7 @@
 use std::{
     borrow::Cow,
     fmt,
-    io::{self, Read, Write},
+    io::{self, Write},
 };
 
 use crate::{
@@ -11,16 +11,13 @@ use crate::{
     binary::Reader,
     buffer_bytes_max,
     compressor::Compressor,
-    framing::{Framing, SingleGzipMember, SingleLz4Frame},
-    snappy::{self, SnappyReader},
+    decoder::Decoder,
+    framing::{Framing, Lz4Blocks},
+    scratch::Scratch,
 };
 
 /// Size of the window. It grows only for a record that does not fit.
-const WINDOW_BYTES: usize = 64 * 1024;
-
-/// Size of the window for batches with fewer than [`SMALL_BYTES`] compressed bytes.
-const SMALL_WINDOW_BYTES: usize = 8 * 1024;
-const SMALL_BYTES: usize = 1024;
+pub(super) const WINDOW_BYTES: usize = 64 * 1024;
 
 /// Largest window that a zstd frame may request: 2^27 bytes, the default limit of the library.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
@@ -29,11 +26,14 @@ const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 /// later frames may need larger windows.
 const ZSTD_WINDOW_LOG_MIN: u32 = 23;
 
+/// The flag of a zstd frame that has no window descriptor.
+const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
+
 /// The uncompressed bytes of a batch, which are decompressed on demand.
 pub(super) struct Decompressor<'a> {
     codec: Compression,
-    /// `None` for uncompressed batches and at the end of the compressed bytes.
-    decoder: Option<Box<dyn Read + Send + Sync + 'a>>,
+    /// `None` for uncompressed batches, at the end of the compressed bytes and after an error.
+    decoder: Option<Decoder<'a>>,
     window: Window<'a>,
     /// Start and end of the part of the window that is decompressed but not consumed.
     start: usize,
@@ -49,18 +49,25 @@ pub(super) struct Decompressor<'a> {
     copied: usize,
 }
 
-#[derive(Debug)]
 enum Window<'a> {
     /// An uncompressed batch is used in place.
     Whole(&'a [u8]),
-    Buffer(Vec<u8>),
+    Buffer(Scratch),
+}
+
+impl Drop for Window<'_> {
+    fn drop(&mut self) {
+        if let Self::Buffer(scratch) = self {
+            scratch.release();
+        }
+    }
 }
 
 impl Window<'_> {
     fn bytes(&self) -> &[u8] {
         match self {
             Self::Whole(bytes) => bytes,
-            Self::Buffer(bytes) => bytes,
+            Self::Buffer(scratch) => &scratch.window,
         }
     }
 }
@@ -78,59 +85,25 @@ impl<'a> Decompressor<'a> {
         framing: Framing,
     ) -> Result<Self, BatchError> {
         let failed = |error: io::Error| BatchError::Decompress { codec, reason: error.to_string() };
-        let size = compressed.len();
         let exceeds_buffer =
             codec == Compression::Zstd && 1 << zstd_window_log(compressed) > buffer_bytes_max();
         let limit = if exceeds_buffer { limit.min(buffer_bytes_max()) } else { limit };
-        let decoder: Box<dyn Read + Send + Sync + 'a> = match codec {
-            Compression::None => {
-                let window = Window::Whole(compressed);
-                let start = 0;
-                let end = size;
-                let left = 0;
-                let copy = None;
-                let copy_error = None;
-                let copied = 0;
-                let decoder = None;
-                return Ok(Self {
-                    codec,
-                    decoder,
-                    window,
-                    start,
-                    end,
-                    left,
-                    limit,
-                    copy,
-                    copy_error,
-                    copied,
-                });
+        let decoder = Decoder::new(codec, compressed, limit, framing).map_err(failed)?;
+        let (window, end) = match (codec, compressed) {
+            (Compression::None, _) => (Window::Whole(compressed), compressed.len()),
+            (Compression::Zstd, &[_, _, _, _, descriptor, window, ..])
+                if descriptor & ZSTD_SINGLE_SEGMENT == 0 =>
+            {
+                (Window::Buffer(Scratch::acquire((codec, Some(window)))), 0)
             }
-            Compression::Gzip if framing == Framing::Strict => Box::new(SingleGzipMember::new(compressed)),
-            Compression::Lz4 if framing == Framing::Strict => {
-                Box::new(SingleLz4Frame::new(compressed).map_err(failed)?)
-            }
-            Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(compressed)),
-            Compression::Snappy => {
-                if framing == Framing::Strict {
-                    snappy::check_version(compressed).map_err(failed)?;
-                }
-                Box::new(SnappyReader::new(compressed, limit.min(buffer_bytes_max())))
-            }
-            Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(compressed)),
-            Compression::Zstd => {
-                let window_log = zstd_window_log(compressed);
-                let mut decoder = zstd::stream::read::Decoder::with_buffer(compressed).map_err(failed)?;
-                decoder.window_log_max(window_log).map_err(failed)?;
-                Box::new(decoder)
-            }
+            _ => (Window::Buffer(Scratch::acquire((codec, None))), 0),
         };
-        let window = if size < SMALL_BYTES { SMALL_WINDOW_BYTES } else { WINDOW_BYTES };
         Ok(Self {
             codec,
-            decoder: Some(decoder),
-            window: Window::Buffer(vec![0; window]),
+            decoder,
+            window,
             start: 0,
-            end: 0,
+            end,
             left: limit,
             limit,
             copy: None,
@@ -165,7 +138,7 @@ impl<'a> Decompressor<'a> {
 
     /// Returns the number of decompressed bytes; 0 for uncompressed batches.
     pub(super) fn decompressed_bytes(&self) -> usize {
-        if self.codec == Compression::None { 0 } else { self.limit - self.left }
+        self.limit - self.left
     }
 
     /// Returns the bytes that are decompressed but not consumed.
@@ -175,6 +148,7 @@ impl<'a> Decompressor<'a> {
 
     /// Decompresses until `needed` bytes are ready. Returns `false` if the input ends first. The
     /// window grows only as bytes arrive, so a forged length does not allocate memory.
+    #[inline]
     pub(super) fn fill(&mut self, needed: usize) -> Result<bool, BatchError> {
         while self.end - self.start < needed {
             if !self.decompress(needed)? {
@@ -194,9 +168,10 @@ impl<'a> Decompressor<'a> {
             self.copy_error = Some(error);
             return Err(failed);
         }
-        let (Some(decoder), Window::Buffer(window)) = (&mut self.decoder, &mut self.window) else {
+        let (Some(decoder), Window::Buffer(scratch)) = (&mut self.decoder, &mut self.window) else {
             return Ok(false);
         };
+        let window = &mut scratch.window;
         window.copy_within(self.start..self.end, 0);
         (self.start, self.end, self.copied) = (0, self.end - self.start, 0);
         if self.end == window.len() {
@@ -205,17 +180,14 @@ impl<'a> Decompressor<'a> {
         }
         // One byte above the limit is enough to detect that the limit is exceeded.
         let until = window.len().min(self.end.saturating_add(self.left).saturating_add(1));
-        let room = window.get_mut(self.end..until).unwrap_or_default();
-        let len = match decoder.read(room) {
-            Ok(len) => len,
-            Err(error) => return Err(self.failed(&error)),
-        };
+        let read = decoder.read(scratch, self.end..until);
+        if !matches!(read, Ok(1..)) {
+            self.decoder = None;
+        }
+        let len = read.map_err(|error| self.failed(&error))?;
         if len > self.left {
             self.left = 0;
             return Err(BatchError::DecompressedTooLarge { codec: self.codec, limit: self.limit });
-        }
-        if len == 0 {
-            self.decoder = None;
         }
         self.left -= len;
         self.end += len;
@@ -260,14 +232,14 @@ impl<'a> Decompressor<'a> {
             }
         }
     }
-}
 
-impl<'a> Decompressor<'a> {
     /// Returns all bytes that are ready.
-    pub(super) fn into_ready(self) -> Cow<'a, [u8]> {
+    pub(super) fn into_ready(mut self) -> Cow<'a, [u8]> {
         match self.window {
             Window::Whole(bytes) => Cow::Borrowed(bytes.get(self.start..self.end).unwrap_or_default()),
-            Window::Buffer(mut bytes) => {
+            Window::Buffer(_) if self.end <= WINDOW_BYTES => Cow::Owned(self.ready().to_vec()),
+            Window::Buffer(ref mut scratch) => {
+                let mut bytes = std::mem::take(&mut scratch.window);
                 bytes.truncate(self.end);
                 bytes.drain(..self.start);
                 Cow::Owned(bytes)
@@ -291,8 +263,11 @@ pub(super) fn decompression_memory_bytes(codec: Compression, compressed: &[u8]) 
     let codec_bytes = match codec {
         Compression::None => return 0,
         Compression::Gzip => 64 * 1024,
-        // Two decompressed blocks of the maximum size and one compressed block.
-        Compression::Lz4 => (16 << 20) + compressed.len(),
+        Compression::Lz4 => match Lz4Blocks::new(compressed, Framing::Lenient) {
+            Some(blocks) => blocks.block_bytes_max,
+            // Two decompressed blocks of the maximum size and one compressed block.
+            None => (16 << 20) + compressed.len(),
+        },
         // The whole batch can be a single block.
         Compression::Snappy => {
             compressed.len().saturating_mul(super::snappy::RATIO_MAX).min(buffer_bytes_max())
@@ -304,7 +279,7 @@ pub(super) fn decompression_memory_bytes(codec: Compression, compressed: &[u8]) 
 
 /// Returns the binary logarithm of the largest window that the decoder may allocate: the window
 /// size of the first frame, within bounds. See RFC 8878, section 3.1.1.1.
-fn zstd_window_log(compressed: &[u8]) -> u32 {
+pub(super) fn zstd_window_log(compressed: &[u8]) -> u32 {
     let window = zstd_window_bytes(compressed).unwrap_or(1 << ZSTD_WINDOW_LOG_MAX);
     let log = window.checked_next_power_of_two().map_or(ZSTD_WINDOW_LOG_MAX, u64::trailing_zeros);
     log.clamp(ZSTD_WINDOW_LOG_MIN, ZSTD_WINDOW_LOG_MAX)
@@ -316,7 +291,7 @@ fn zstd_window_bytes(compressed: &[u8]) -> Option<u64> {
         return None;
     }
     let [descriptor] = reader.take()?;
-    if descriptor & 0x20 == 0 {
+    if descriptor & ZSTD_SINGLE_SEGMENT == 0 {
         let [window] = reader.take()?;
         let base = 1_u64 << (10 + (window >> 3));
         return Some(base + base / 8 * u64::from(window & 7));

@@ -3,15 +3,19 @@
 //! librdkafka ignores each gzip member after the first one. The Java client ends an LZ4 frame at an
 //! empty block, while librdkafka continues. A consumer can skip records because of either.
 
-use std::io::{self, Read};
+use std::{
+    hash::Hasher as _,
+    io::{self, Read},
+};
 
 use flate2::bufread::GzDecoder;
-use lz4_flex::frame::FrameDecoder;
+use twox_hash::XxHash32;
 
-use crate::binary::Reader;
+use crate::{binary::Reader, scratch::BlockBuffer};
 
 // Fields of the LZ4 frame format, version 1.6.
 const LZ4_MAGIC: u32 = 0x184D_2204;
+const VERSION_1: u8 = 1 << 6;
 const HAS_INDEPENDENT_BLOCKS: u8 = 1 << 5;
 const HAS_BLOCK_CHECKSUMS: u8 = 1 << 4;
 const HAS_CONTENT_SIZE: u8 = 1 << 3;
@@ -22,6 +26,7 @@ const IS_UNCOMPRESSED: u32 = 1 << 31;
 const MATCH_BYTES_MIN: usize = 4;
 const LAST_LITERALS_MIN: usize = 5;
 const LAST_MATCH_MARGIN: usize = 12;
+const LZ4_RATIO_MAX: usize = 255;
 
 /// The forms of compressed data that a reader accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,60 +56,91 @@ impl Read for SingleGzipMember<'_> {
     }
 }
 
-/// Reads one LZ4 frame up to its last byte.
-pub(super) struct SingleLz4Frame<'a>(FrameDecoder<&'a [u8]>);
-
-impl<'a> SingleLz4Frame<'a> {
-    pub(super) fn new(compressed: &'a [u8]) -> io::Result<Self> {
-        if lz4_frame_bytes(compressed) != Some(compressed.len()) {
-            return Err(io::Error::other("the data is not one valid LZ4 frame with independent blocks"));
-        }
-        Ok(Self(FrameDecoder::new(compressed)))
-    }
+/// Reads an LZ4 frame with independent blocks. Its methods return `None` for invalid data.
+///
+/// The frame decoder of `lz4_flex` clears the announced block size for each frame, often 4 MiB.
+pub(super) struct Lz4Blocks<'a> {
+    rest: Reader<'a>,
+    is_strict: bool,
+    has_block_checksums: bool,
+    pub(super) block_bytes_max: usize,
+    announced_bytes: Option<u64>,
+    content_bytes: u64,
+    content_hash: Option<XxHash32>,
 }
 
-impl Read for SingleLz4Frame<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        match self.0.read(out)? {
-            // The decoder also returns 0 for an empty last block, before it checks the checksum.
-            0 => self.0.read(out),
-            len => Ok(len),
-        }
+impl<'a> Lz4Blocks<'a> {
+    pub(super) fn new(compressed: &'a [u8], framing: Framing) -> Option<Self> {
+        let descriptor = compressed.strip_prefix(&LZ4_MAGIC.to_le_bytes())?;
+        let mut rest = Reader::new(descriptor);
+        let [flags, block_size @ (0x40 | 0x50 | 0x60 | 0x70)] = rest.take()? else { return None };
+        let has = |flag: u8| flags & flag != 0;
+        let announced_bytes =
+            if has(HAS_CONTENT_SIZE) { Some(u64::from_le_bytes(rest.take()?)) } else { None };
+        let descriptor = descriptor.get(..descriptor.len() - rest.len())?;
+        let [_, checksum, ..] = XxHash32::oneshot(0, descriptor).to_le_bytes();
+        let optional = HAS_BLOCK_CHECKSUMS | HAS_CONTENT_SIZE | HAS_CONTENT_CHECKSUM;
+        let is_valid = flags & !optional == VERSION_1 | HAS_INDEPENDENT_BLOCKS && rest.take()? == [checksum];
+        is_valid.then(|| Self {
+            rest,
+            is_strict: framing == Framing::Strict,
+            has_block_checksums: has(HAS_BLOCK_CHECKSUMS),
+            block_bytes_max: 256 << (2 * (block_size >> 4)),
+            announced_bytes,
+            content_bytes: 0,
+            content_hash: has(HAS_CONTENT_CHECKSUM).then(|| XxHash32::with_seed(0)),
+        })
     }
-}
 
-/// Returns the size of the first frame, or `None` if it is incomplete or a client cannot read it.
-fn lz4_frame_bytes(compressed: &[u8]) -> Option<usize> {
-    let mut reader = Reader::new(compressed);
-    let magic = u32::from_le_bytes(reader.take()?);
-    let [flags, block_size] = reader.take()?;
-    if magic != LZ4_MAGIC || flags & HAS_INDEPENDENT_BLOCKS == 0 {
-        return None;
-    }
-    let bytes_if = |flag: u8, bytes: usize| if flags & flag == 0 { 0 } else { bytes };
-    // The header ends with a checksum of one byte.
-    reader.take_slice(bytes_if(HAS_CONTENT_SIZE, 8) + 1)?;
-    let block_bytes_max = 256_usize << (2 * ((block_size >> 4) & 7));
-    let mut follows_empty_block = false;
-    while let block @ 1.. = u32::from_le_bytes(reader.take()?) {
-        if follows_empty_block {
+    /// Decompresses the next block. Returns its size, or 0 at the end.
+    pub(super) fn next_block(&mut self, out: &mut BlockBuffer) -> Option<usize> {
+        let block = match self.next_u32() {
+            None => return (!self.is_strict).then_some(0),
+            Some(0) => return self.finish(),
+            Some(block) => block,
+        };
+        let bytes_max = self.block_bytes_max;
+        let data = self.rest.take_slice(usize::try_from(block & !IS_UNCOMPRESSED).ok()?)?;
+        if data.len() > bytes_max
+            || (self.has_block_checksums && self.next_u32()? != XxHash32::oneshot(0, data))
+        {
             return None;
         }
-        // A compressed block of one byte has only a token.
-        follows_empty_block = block == IS_UNCOMPRESSED || block == 1;
-        let data = reader.take_slice(usize::try_from(block & !IS_UNCOMPRESSED).ok()?)?;
-        if block & IS_UNCOMPRESSED == 0 {
-            check_lz4_block(data, block_bytes_max)?;
+        let len = if block & IS_UNCOMPRESSED == 0 {
+            let room =
+                if self.is_strict { check_lz4_block(data, bytes_max)? } else { data.len() * LZ4_RATIO_MAX };
+            lz4_flex::block::decompress_into(data, out.first(room.min(bytes_max))).ok()?
+        } else {
+            out.first(data.len()).copy_from_slice(data);
+            data.len()
+        };
+        if len == 0 && self.is_strict {
+            return if self.next_u32()? == 0 { self.finish() } else { None };
         }
-        reader.take_slice(bytes_if(HAS_BLOCK_CHECKSUMS, 4))?;
+        self.content_bytes += len as u64;
+        if let Some(hash) = &mut self.content_hash {
+            hash.write(out.first(len));
+        }
+        Some(len)
     }
-    reader.take_slice(bytes_if(HAS_CONTENT_CHECKSUM, 4))?;
-    Some(compressed.len() - reader.len())
+
+    /// Checks the frame after its end mark.
+    fn finish(&mut self) -> Option<usize> {
+        let is_valid = self.announced_bytes.is_none_or(|bytes| bytes == self.content_bytes)
+            && self.content_hash.take().is_none_or(|hash| self.next_u32() == Some(hash.finish_32()))
+            && (self.rest.is_empty() || !self.is_strict);
+        is_valid.then_some(0)
+    }
+
+    fn next_u32(&mut self) -> Option<u32> {
+        self.rest.take().map(u32::from_le_bytes)
+    }
 }
 
 /// Checks the rules for the end of a block that liblz4 enforces and `lz4_flex` does not. Like
 /// liblz4, it measures the margin of the last match from the largest possible end of the block.
-fn check_lz4_block(block: &[u8], bytes_max: usize) -> Option<()> {
+/// Returns the decompressed size.
+fn check_lz4_block(block: &[u8], bytes_max: usize) -> Option<usize> {
     let mut reader = Reader::new(block);
     let mut decompressed = 0;
     loop {
@@ -112,7 +148,8 @@ fn check_lz4_block(block: &[u8], bytes_max: usize) -> Option<()> {
         let literals = lz4_length(token >> 4, &mut reader)?;
         reader.take_slice(literals)?;
         if reader.is_empty() {
-            return (decompressed == 0 || literals >= LAST_LITERALS_MIN).then_some(());
+            let is_valid = decompressed == 0 || literals >= LAST_LITERALS_MIN;
+            return literals.checked_add(decompressed).filter(|_| is_valid);
         }
         let match_start = literals.checked_add(decompressed)?;
         let distance = u16::from_le_bytes(reader.take()?);
@@ -137,10 +174,10 @@ fn lz4_length(half: u8, reader: &mut Reader<'_>) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write as _;
+    use std::io::{Read as _, Write as _};
 
     use common::Offset;
-    use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
+    use lz4_flex::frame::{BlockMode, FrameDecoder, FrameEncoder, FrameInfo};
 
     use crate::{
         Batch, BatchBuilder, BatchHeader, BatchRules, Compression, HEADER_BYTES, RecordCheck,
@@ -197,6 +234,24 @@ mod tests {
             assert!(is_valid(Compression::Lz4, &[unfinished, empty, END_MARK]));
             let hidden_block = &unfinished[7..];
             assert!(!is_valid(Compression::Lz4, &[unfinished, empty, hidden_block, END_MARK]));
+        }
+    }
+
+    #[test]
+    fn damaged_lz4_frames_have_the_same_result_as_in_the_library() {
+        let checked = FrameInfo::new().content_size(Some(records().len() as u64)).content_checksum(true);
+        for frame in [FrameInfo::new(), checked.clone(), checked.block_checksums(true)].map(lz4) {
+            for bit in 0..8 * frame.len() {
+                let mut flipped = frame.clone();
+                flipped[bit / 8] ^= 1 << (bit % 8);
+                for damaged in [&flipped, &frame[..bit / 8]] {
+                    let mut plain = Vec::new();
+                    let expected =
+                        FrameDecoder::new(damaged).read_to_end(&mut plain).ok().map(|_| &plain[..]);
+                    assert_eq!(Compression::Lz4.decompress(damaged, 1 << 20).ok().as_deref(), expected);
+                    assert!(expected.is_some() || !is_valid(Compression::Lz4, &[damaged]), "{bit}");
+                }
+            }
         }
     }
 

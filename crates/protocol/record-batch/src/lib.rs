@@ -12,7 +12,7 @@
 //! - `compacted`: copy a batch without some of its records, for compaction.
 //! - `record_copy`: copy one record of any size to another batch.
 //! - `runs`: select and group whole batches, for backups and mirrors.
-//! - `memory_limit`: bounds the buffers of all of them.
+//! - `memory_limit`: bounds the buffers of all of them. `scratch` reuses these buffers.
 //!
 //! All input is untrusted. Every length is checked against the remaining bytes before it is used,
 //! and decompression stops at a limit. Format:
@@ -27,6 +27,7 @@ mod compacted;
 mod compression;
 mod compressor;
 mod control;
+mod decoder;
 mod decompressor;
 mod error;
 mod framing;
@@ -37,6 +38,7 @@ mod recompress;
 mod record;
 mod record_copy;
 mod runs;
+mod scratch;
 mod snappy;
 mod stream;
 mod timestamps;

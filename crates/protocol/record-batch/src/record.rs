@@ -133,13 +133,15 @@ pub(super) struct Head {
 impl Head {
     /// Parses the fields. `next_delta` is this record's smallest valid offset delta, and is updated
     /// for the next record.
+    #[inline(always)]
     pub(super) fn parse(
         body: &mut Reader<'_>,
         header: &BatchHeader,
         next_delta: &mut i32,
     ) -> Result<Self, &'static str> {
-        let fixed = |body: &mut Reader<'_>| Some((body.i8()?, body.varlong()?, body.varint()?));
-        let (_attributes, timestamp_delta, offset_delta) = fixed(body).ok_or(NO_OFFSET)?;
+        let _attributes = body.i8().ok_or(NO_OFFSET)?;
+        let timestamp_delta = body.varlong().ok_or(NO_OFFSET)?;
+        let offset_delta = body.varint().ok_or(NO_OFFSET)?;
         if offset_delta < *next_delta || offset_delta > header.last_offset_delta {
             return Err(WRONG_OFFSET);
         }
@@ -154,6 +156,7 @@ impl Head {
 
 impl<'a> Record<'a> {
     /// Parses a record without its length prefix. See [`Head::parse`].
+    #[inline(always)]
     pub(super) fn parse(
         body: &'a [u8],
         header: &BatchHeader,
@@ -179,6 +182,7 @@ impl<'a> Record<'a> {
 
 /// Parses a byte string that can be null. Returns `None` if it is invalid.
 #[allow(clippy::option_option, reason = "null is a valid value, not an error")]
+#[inline(always)]
 fn nullable<'a>(body: &mut Reader<'a>) -> Option<Option<&'a [u8]>> {
     match body.varint()? {
         -1 => Some(None),
@@ -187,6 +191,7 @@ fn nullable<'a>(body: &mut Reader<'a>) -> Option<Option<&'a [u8]>> {
 }
 
 impl<'a> Headers<'a> {
+    #[inline(always)]
     fn parse(body: &mut Reader<'a>) -> Option<Self> {
         let count = length(body.varint()?)?;
         let mut walk = *body;

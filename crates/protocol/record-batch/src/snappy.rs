@@ -1,9 +1,12 @@
 //! snappy as Kafka clients use it: blocks with Xerial (snappy-java) framing, or a single block
 //! without framing.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 
-use crate::binary::{Reader, length};
+use crate::{
+    binary::{Reader, length},
+    scratch::BlockBuffer,
+};
 
 /// Start of a stream with the framing of the Java library (Xerial), which Kafka's Java client uses.
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
@@ -28,31 +31,28 @@ pub(super) fn check_version(compressed: &[u8]) -> io::Result<()> {
 
 /// Decompresses one block at a time.
 #[derive(Debug)]
-pub(super) struct SnappyReader<'a> {
+pub(super) struct SnappyBlocks<'a> {
     compressed: &'a [u8],
     /// Position of the next block in `compressed`.
     next: usize,
     is_framed: bool,
     /// Maximum size of a decompressed block.
     block_bytes_max: usize,
-    block: Vec<u8>,
-    /// Number of bytes of `block` that were read.
-    read: usize,
 }
 
-impl<'a> SnappyReader<'a> {
+impl<'a> SnappyBlocks<'a> {
     pub(super) fn new(compressed: &'a [u8], block_bytes_max: usize) -> Self {
         let is_framed = compressed.starts_with(&XERIAL_MAGIC);
         let next = if is_framed { XERIAL_MAGIC.len() + XERIAL_VERSIONS_BYTES } else { 0 };
-        Self { compressed, next, is_framed, block_bytes_max, block: Vec::new(), read: 0 }
+        Self { compressed, next, is_framed, block_bytes_max }
     }
 
-    /// Decompresses the next block. Returns `false` at the end.
-    fn next_block(&mut self) -> io::Result<bool> {
+    /// Decompresses the next block. Returns its size, or `None` at the end.
+    pub(super) fn next_block(&mut self, out: &mut BlockBuffer) -> io::Result<Option<usize>> {
         let truncated = || io::Error::new(io::ErrorKind::UnexpectedEof, "the framing is truncated");
         let rest = self.compressed.get(self.next..).ok_or_else(truncated)?;
         if rest.is_empty() {
-            return if self.next > 0 { Ok(false) } else { Err(truncated()) };
+            return if self.next > 0 { Ok(None) } else { Err(truncated()) };
         }
         let mut reader = Reader::new(rest);
         let block = if self.is_framed {
@@ -68,23 +68,8 @@ impl<'a> SnappyReader<'a> {
         if len > block.len().saturating_mul(RATIO_MAX) {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the block length is invalid"));
         }
-        self.block.resize(len, 0);
-        snap::raw::Decoder::new().decompress(block, &mut self.block)?;
-        (self.next, self.read) = (self.next + rest.len() - reader.len(), 0);
-        Ok(true)
-    }
-}
-
-impl Read for SnappyReader<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while self.read == self.block.len() {
-            if !self.next_block()? {
-                return Ok(0);
-            }
-        }
-        let len = self.block.get(self.read..).unwrap_or_default().read(out)?;
-        self.read += len;
-        Ok(len)
+        self.next += rest.len() - reader.len();
+        Ok(Some(snap::raw::Decoder::new().decompress(block, out.first(len))?))
     }
 }
 

@@ -125,6 +125,12 @@ impl<'a> RecordStream<'a> {
             Ok(length) => length,
             Err(error) => return Some(Err(error)),
         };
+        self.read_record(prefix, len)
+    }
+
+    /// Reads the record whose sizes [`next_length`](Self::next_length) has returned.
+    #[inline(always)]
+    fn read_record(&mut self, prefix: usize, len: usize) -> Option<Result<(Record<'_>, &[u8]), BatchError>> {
         if len > self.record_bytes_max {
             let limit = self.record_bytes_max;
             let offset = self.peek()?.map(|position| position.offset);
@@ -193,6 +199,7 @@ impl<'a> RecordStream<'a> {
     }
 
     /// Validates the next record. Large records are not kept in memory.
+    #[inline(always)]
     pub(super) fn next_outline(&mut self) -> Option<Result<Outline, BatchError>> {
         let (prefix, len) = match self.next_length()? {
             Ok(length) => length,
@@ -200,7 +207,7 @@ impl<'a> RecordStream<'a> {
         };
         if len <= IN_MEMORY_BYTES_MAX {
             let base = self.header.base_offset;
-            return Some(self.next()?.map(|record| Outline {
+            return Some(self.read_record(prefix, len)?.map(|(record, _)| Outline {
                 offset_delta: i32::try_from(record.offset - base).unwrap_or(i32::MAX),
                 timestamp_ms: record.timestamp_ms,
                 has_key: record.key.is_some(),
@@ -264,6 +271,7 @@ impl<'a> RecordStream<'a> {
 
     /// Returns the size of the next record's length prefix and the length itself. Returns `None`
     /// after the last record if no bytes follow.
+    #[inline(always)]
     fn next_length(&mut self) -> Option<Result<(usize, usize), BatchError>> {
         if self.index > self.count {
             return None;
