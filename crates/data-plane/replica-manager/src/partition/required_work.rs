@@ -1,15 +1,16 @@
 //! The work that each batch of a client needs before it is appended.
 
 use std::sync::{
-    Arc, OnceLock,
-    atomic::{AtomicBool, AtomicI16, Ordering},
+    Arc, Mutex, OnceLock,
+    atomic::{AtomicBool, AtomicI16, AtomicUsize, Ordering},
 };
 
-use record_batch::{BatchHeader, Compression, RecordCheck, TargetCodec};
+use record_batch::{BatchHeader, BatchRules, Compression, TargetCodec};
+use runtime::lock::abort_if_poisoned;
 use settings::topic_config::{self, TopicConfig};
 use tokio::sync::Semaphore;
 
-use super::{decompression::Decompression, options::record_check};
+use super::{decompression::Decompression, options::log_options};
 
 /// The sentinel for keeping the client's codec (`compression.type=producer`).
 const ANY: i16 = -1;
@@ -19,7 +20,9 @@ const ANY: i16 = -1;
 #[derive(Debug)]
 pub(crate) struct RequiredWork {
     codec: AtomicI16,
-    checks_records: AtomicBool,
+    rules: Mutex<BatchRules>,
+    /// The compressed size from which batches probably exceed the limit of a quick check.
+    large_batch_bytes: AtomicUsize,
     validates_schemas: AtomicBool,
     /// The decompression threads that batches of this partition may use, so that one partition
     /// cannot occupy all of them.
@@ -30,7 +33,8 @@ impl RequiredWork {
     pub(crate) fn new(config: &TopicConfig) -> Self {
         let work = Self {
             codec: AtomicI16::new(ANY),
-            checks_records: AtomicBool::new(false),
+            rules: Mutex::default(),
+            large_batch_bytes: AtomicUsize::new(usize::MAX),
             validates_schemas: AtomicBool::new(false),
             threads: OnceLock::new(),
         };
@@ -41,8 +45,7 @@ impl RequiredWork {
     pub(crate) fn set(&self, config: &TopicConfig) {
         let code = codec_of(config.compression).map_or(ANY, |target| target.codec.code());
         self.codec.store(code, Ordering::Relaxed);
-        let checks_records = record_check(config) > RecordCheck::Header;
-        self.checks_records.store(checks_records, Ordering::Relaxed);
+        *abort_if_poisoned(self.rules.lock()) = log_options(config, 0).rules;
         self.validates_schemas.store(config.schema_validation.is_enabled(), Ordering::Relaxed);
     }
 
@@ -50,8 +53,20 @@ impl RequiredWork {
         self.threads.get_or_init(|| Arc::new(Semaphore::new(all.threads_per_partition())))
     }
 
-    pub(crate) fn checks_records(&self) -> bool {
-        self.checks_records.load(Ordering::Relaxed)
+    pub(crate) fn rules(&self) -> BatchRules {
+        *abort_if_poisoned(self.rules.lock())
+    }
+
+    /// Records that a batch of this compressed size has exceeded the limit of a quick check.
+    pub(crate) fn note_large_batch(&self, bytes: usize) {
+        self.large_batch_bytes.store(bytes - bytes / 4, Ordering::Relaxed);
+    }
+
+    /// Whether a quick check of a batch of this compressed size would probably be wasted. Each such
+    /// batch raises the threshold a little, because the compression ratio can change.
+    pub(crate) fn predict_large_batch(&self, bytes: usize) -> bool {
+        let raise = |threshold: usize| (bytes >= threshold).then(|| threshold + threshold / 256 + 1);
+        self.large_batch_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, raise).is_ok()
     }
 
     pub(crate) fn validates_schemas(&self) -> bool {

@@ -49,22 +49,29 @@ impl<'a> ClientBatch<'a> {
     /// # Errors
     /// Returns an error if the batch is invalid.
     pub fn prepare_if_quick(self) -> Result<Option<PreparedBatch>, PartitionError> {
-        if self.partition.work.converts(self.sent) {
+        let work = &self.partition.work;
+        if work.converts(self.sent) {
             return Ok(None);
         }
-        if !self.partition.work.checks_records() {
-            return (!self.needs_timestamp_scan()).then(|| self.unvalidated()).transpose();
+        let rules = work.rules();
+        if rules.records == RecordCheck::Header {
+            let now = self.now();
+            return (!self.needs_timestamp_scan(now)).then(|| self.unvalidated(&rules, now)).transpose();
         }
-        let rules = self.rules()?;
         let header = BatchHeader::parse(self.sent).map_err(invalid)?;
         let is_compressed = header.attributes.compression().is_ok_and(|codec| codec != Compression::None);
-        if header.record_count > SMALL_RECORDS || (is_compressed && self.sent.len() > SMALL_BYTES) {
+        let bytes = self.sent.len();
+        let is_large = is_compressed && (bytes > SMALL_BYTES || work.predict_large_batch(bytes));
+        if is_large || header.record_count > SMALL_RECORDS {
             return Ok(None);
         }
         let max_decompressed_bytes = rules.max_decompressed_bytes.min(SMALL_DECOMPRESSED_BYTES);
         let small = BatchRules { max_decompressed_bytes, ..rules };
         match self.validated(&small) {
-            Err(InvalidBatch::DecompressedTooLarge { max }) if max < rules.max_decompressed_bytes => Ok(None),
+            Err(InvalidBatch::DecompressedTooLarge { max }) if max < rules.max_decompressed_bytes => {
+                work.note_large_batch(bytes);
+                Ok(None)
+            }
             Err(error) => Err(invalid(error)),
             Ok(batch) => Ok(Some(PreparedBatch { batch, validated: Some(rules.records) })),
         }
@@ -99,11 +106,11 @@ impl<'a> ClientBatch<'a> {
     /// Prepares a batch of any size. Blocks for up to hundreds of milliseconds.
     pub(crate) fn prepare(self) -> Result<PreparedBatch, PartitionError> {
         let converts = self.partition.work.converts(self.sent);
-        if !converts && !self.partition.work.checks_records() {
-            return self.unvalidated();
+        let rules = self.partition.work.rules();
+        if !converts && rules.records == RecordCheck::Header {
+            return self.unvalidated(&rules, self.now());
         }
-        let rules = self.rules()?;
-        let target = codec_of(self.partition.lock().desired.config.compression).filter(|_| converts);
+        let target = if converts { codec_of(self.partition.lock().desired.config.compression) } else { None };
         let batch = match target {
             Some(target) => {
                 let sent = single(self.sent).map_err(invalid)?;
@@ -123,18 +130,17 @@ impl<'a> ClientBatch<'a> {
     }
 
     /// Whether the records must be decompressed to find their largest timestamp.
-    fn needs_timestamp_scan(self) -> bool {
+    fn needs_timestamp_scan(self, now: WallTime) -> bool {
         BatchHeader::parse(self.sent).is_ok_and(|header| {
-            header.attributes.compression() != Ok(Compression::None)
-                && header.needs_timestamp_check(self.now())
+            header.attributes.compression() != Ok(Compression::None) && header.needs_timestamp_check(now)
         })
     }
 
     /// Only corrects the maximum timestamp. The log checks the header and the CRC.
-    fn unvalidated(self) -> Result<PreparedBatch, PartitionError> {
+    fn unvalidated(self, rules: &BatchRules, now: WallTime) -> Result<PreparedBatch, PartitionError> {
         let corrected = match single(self.sent) {
-            Ok(sent) if sent.header().needs_timestamp_check(self.now()) => {
-                correct_max_timestamp(&sent, self.rules()?.max_decompressed_bytes).map_err(invalid)?
+            Ok(sent) if sent.header().needs_timestamp_check(now) => {
+                correct_max_timestamp(&sent, rules.max_decompressed_bytes).map_err(invalid)?
             }
             _ => None,
         };
@@ -150,10 +156,6 @@ impl<'a> ClientBatch<'a> {
             }
             result => result.map(|()| self.sent.clone()),
         }
-    }
-
-    fn rules(self) -> Result<BatchRules, PartitionError> {
-        Ok(self.partition.lock().running().map_err(PartitionError::before_append)?.log.options().rules)
     }
 
     fn now(self) -> WallTime {
@@ -243,6 +245,31 @@ mod tests {
                 assert_eq!(ClientBatch::new(&partition, &batch).prepare().unwrap().batch, correct);
             }
         }
+    }
+
+    #[test]
+    fn batches_that_expand_too_much_are_rarely_decompressed_twice() {
+        let partition = leader(&SimDisk::new(), &[]);
+        let zeros = vec![0; 2 * SMALL_DECOMPRESSED_BYTES];
+        let large: Bytes = BatchBuilder::new(Compression::Snappy)
+            .record(1_000, None, Some(&zeros))
+            .build(Offset(0))
+            .unwrap()
+            .into();
+        assert!(ClientBatch::new(&partition, &large).prepare_if_quick().unwrap().is_none());
+        let small = two_records(Compression::Snappy, |_| ());
+        assert!(ClientBatch::new(&partition, &small).prepare_if_quick().unwrap().is_some());
+        let skipped = (0..1_000).filter(|_| partition.work.predict_large_batch(large.len())).count();
+        assert!((50..100).contains(&skipped), "{skipped}");
+    }
+
+    #[test]
+    fn records_are_checked_without_the_partition_lock() {
+        let partition = leader(&SimDisk::new(), &[]);
+        let batch = two_records(Compression::Lz4, |_| ());
+        let _locked = partition.lock();
+        assert!(ClientBatch::new(&partition, &batch).prepare_if_quick().unwrap().is_some());
+        assert!(ClientBatch::new(&partition, &batch).prepare().is_ok());
     }
 
     #[tokio::test(start_paused = true)]
