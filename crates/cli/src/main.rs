@@ -15,6 +15,8 @@ use launcher::up::console::{is_console_process, run_console_process};
 use operations::leases::supervisor;
 
 fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    allocator::limit_free_memory();
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     allocator::limit_arenas(runtime::memory::threads_max());
     if supervisor::is_supervisor() {

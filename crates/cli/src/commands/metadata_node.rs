@@ -23,8 +23,6 @@ impl MetadataNodeCommand {
         if let Err(failure) = refuse_directory_of_server(connection) {
             return failure.report();
         }
-        #[cfg(target_os = "linux")]
-        allocator::enable_mimalloc();
         run_node(self.options, &self.log)
     }
 }

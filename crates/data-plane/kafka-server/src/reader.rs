@@ -59,6 +59,7 @@ impl From<FrameError> for ConnectionEnd {
 pub(super) struct RequestReader<'a> {
     stream: ReadHalf<'a>,
     frames: FrameReader,
+    request_bytes_max: usize,
     memory: Arc<ConnectionMemory>,
     stall_timeout: Duration,
 }
@@ -68,6 +69,7 @@ impl<'a> RequestReader<'a> {
         Self {
             stream,
             frames: FrameReader::new(server.limits.request_bytes_max),
+            request_bytes_max: server.limits.request_bytes_max,
             memory,
             stall_timeout: server.limits.stall_timeout,
         }
@@ -75,6 +77,7 @@ impl<'a> RequestReader<'a> {
 
     /// Changes the maximum size of subsequent requests.
     pub(super) fn set_request_bytes_max(&mut self, bytes_max: usize) {
+        self.request_bytes_max = bytes_max;
         self.frames.set_frame_bytes_max(bytes_max);
     }
 
@@ -123,6 +126,8 @@ impl<'a> RequestReader<'a> {
                 Ok(_) => return Ok(true),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     if self.frames.pending_bytes() == 0 {
+                        // Frees the buffer, because most connections are idle.
+                        self.frames = FrameReader::new(self.request_bytes_max);
                         return Ok(false);
                     }
                 }

@@ -20,8 +20,6 @@ fn worker_threads(cores: usize, threads_max: usize) -> usize {
 /// Runs the broker until it exits. Without `--services`, the broker joins the cluster that `dmq up`
 /// runs in the working directory, or the one described in `services.json`.
 pub(crate) fn run(mut options: Options, log: &LogOptions, connection: &ConnectionArgs) -> ExitCode {
-    #[cfg(all(target_os = "linux", target_env = "musl"))]
-    allocator::enable_mimalloc();
     if let Err(failure) = refuse_directory_of_server(connection) {
         return failure.report();
     }
