@@ -22,6 +22,7 @@ use metadata_cache::{
 };
 use metadata_client::{ControllerDiscovery, HttpClient, HttpOptions};
 use metadata_core::{PositionClaim, command::FEATURE_LEVEL_MAX};
+use replica_manager::DATA_DIRS_MAX;
 use rest_gateway::{Context, KvGateway, RequestMetrics};
 use runtime::{Shutdown, StartError, TaskKind, Tasks, budget::LongWork, memory::MemoryShare};
 use tokio::sync::watch;
@@ -288,6 +289,12 @@ fn log_start(broker_id: BrokerId, url: &str, incarnation_id: IncarnationId, data
 /// Opens the data directories. If the first disk has no space for the files of a new directory,
 /// retries until space is available.
 async fn open_data_dirs(settings: &Settings, tasks: &Tasks) -> Result<DataDirs, StartError> {
+    let count = 1 + settings.more_data_dirs.len();
+    if count > DATA_DIRS_MAX {
+        return Err(StartError::Configuration(format!(
+            "the broker has {count} data directories; the maximum is {DATA_DIRS_MAX}"
+        )));
+    }
     for dir in std::iter::once(&settings.data_dir).chain(&settings.more_data_dirs) {
         replica_manager::disk_space::release_ballast_if_needed(dir, settings.min_free_bytes);
     }

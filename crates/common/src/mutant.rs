@@ -42,6 +42,10 @@ pub enum Mutant {
     ReplayAcrossTruncation,
     /// A new owner of the schema registry continues after the highest id that still exists.
     ForgetNextSchemaId,
+    /// A journal file is freed before the segments with its records are written.
+    FreeJournalBeforeWrite,
+    /// Batches are written to their segment after a truncation has removed them.
+    WriteAfterTruncation,
 }
 
 impl Mutant {
@@ -49,7 +53,7 @@ impl Mutant {
     /// debug assertions for this crate in each profile but `dist`.
     pub const ARE_COMPILED: bool = cfg!(debug_assertions);
 
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::AcknowledgeUnsavedEntries,
         Self::ReadWithoutQuorum,
         Self::ExpireSessions,
@@ -65,6 +69,8 @@ impl Mutant {
         Self::ReuseJournalEarly,
         Self::ReplayAcrossTruncation,
         Self::ForgetNextSchemaId,
+        Self::FreeJournalBeforeWrite,
+        Self::WriteAfterTruncation,
     ];
 
     /// Adds the bug to this process. A process can have only one.

@@ -181,14 +181,20 @@ impl WallClock {
     /// Returns the current time. After all clocks have jumped back, it continues from the time
     /// before the jump, because records that are stamped too early would expire too early.
     pub fn now(&self) -> WallTime {
-        self.check_for_jump(self.agreed_time())
+        self.now_at(self.monotonic_ms())
+    }
+
+    /// Like [`now`](Self::now), for a caller that has just read the same monotonic clock.
+    pub fn now_at(&self, monotonic_ms: i64) -> WallTime {
+        self.check_for_jump(self.agreed_time(monotonic_ms), monotonic_ms)
     }
 
     /// Like [`now`](Self::now), but follows a jump of all clocks at once. Otherwise, jobs would run
     /// early after the correction of a clock that was ahead.
     pub fn now_for_timers(&self) -> WallTime {
-        let agreed = self.agreed_time();
-        WallTime { ms: agreed.ms, ..self.check_for_jump(agreed) }
+        let monotonic_ms = self.monotonic_ms();
+        let agreed = self.agreed_time(monotonic_ms);
+        WallTime { ms: agreed.ms, ..self.check_for_jump(agreed, monotonic_ms) }
     }
 
     /// Returns the last accepted time, continued on the monotonic clock, in ms since 1970.
@@ -196,13 +202,13 @@ impl WallClock {
         time_at(&self.shared.trusted_offset_ms, self.monotonic_ms())
     }
 
-    fn agreed_time(&self) -> WallTime {
-        let controllers_ms = time_at(&self.shared.offset_ms, self.monotonic_ms());
+    fn agreed_time(&self, monotonic_ms: i64) -> WallTime {
+        let controllers_ms = time_at(&self.shared.offset_ms, monotonic_ms);
         likely_time(clock::timestamp_ms(), controllers_ms, self.shared.agreeing.load(Ordering::Relaxed))
     }
 
-    fn check_for_jump(&self, agreed: WallTime) -> WallTime {
-        let checked = likely_time(agreed.ms, self.trusted_ms(), 1);
+    fn check_for_jump(&self, agreed: WallTime, monotonic_ms: i64) -> WallTime {
+        let checked = likely_time(agreed.ms, time_at(&self.shared.trusted_offset_ms, monotonic_ms), 1);
         WallTime {
             is_confirmed: agreed.is_confirmed && checked.is_confirmed && !self.was_behind(),
             ..checked

@@ -24,7 +24,7 @@ mod tests;
 mod tier;
 
 pub use cleanup::{cleaner::Cleaner, compaction_pauses::CompactionPauses};
-pub use durability::clean_mark::MarkedLog;
+pub use durability::workers::DATA_DIRS_MAX;
 pub use holds::{CleanupHolds, ExpiredRecords, HoldCoverage};
 pub use maintenance::open_transactions::OpenTransactions;
 pub use manager::Partitions;

@@ -106,7 +106,7 @@ impl PartitionCollector {
             Stage::Opening => counts.opening += 1,
             Stage::Failed(_) => counts.failed += 1,
             Stage::Running(running) if running.log.fence().is_some() => counts.fenced += 1,
-            Stage::Running(_) | Stage::Removed => {}
+            Stage::Running(_) | Stage::CheckedOut(_) | Stage::Removed => {}
         }
         let waiting = i64::try_from(state.acks.len()).unwrap_or(i64::MAX);
         let tier = self.0.tiers().size_in(partition, state);

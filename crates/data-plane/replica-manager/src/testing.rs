@@ -14,9 +14,11 @@ use metadata_cache::{
 };
 use metadata_core::{Event, command::FEATURE_LEVEL_MAX};
 use replica::PartitionMetadata;
+use runtime::{TaskKind, Tasks, blocking};
 use settings::{Configs, topic_config::TopicConfig};
 use uuid::Uuid;
 
+use crate::durability::flush::Flush;
 use crate::partition::{Partition, PartitionName, PartitionSettings, Services, state::DesiredState};
 
 /// The broker that owns the partitions.
@@ -42,14 +44,19 @@ pub(crate) fn leader_with(disk: &SimDisk, settings: &[(&str, &str)], isr: &[i32]
 /// Does the work of the sync threads. Each call returns whether more is due.
 #[cfg(test)]
 pub(crate) trait SyncNow {
+    fn write(&self) -> bool;
     fn flush(&self) -> bool;
     fn checkpoint(&self) -> bool;
 }
 
 #[cfg(test)]
 impl SyncNow for Arc<Partition> {
+    fn write(&self) -> bool {
+        crate::durability::write_behind::write(self)
+    }
+
     fn flush(&self) -> bool {
-        crate::durability::flush::Flush::run_next(self)
+        Flush::run_next(self)
     }
 
     fn checkpoint(&self) -> bool {
@@ -58,9 +65,25 @@ impl SyncNow for Arc<Partition> {
 }
 
 /// Makes all records of the partition durable.
-#[cfg(test)]
-pub(crate) fn flush(partition: &Arc<Partition>) {
-    while partition.flush() {}
+pub fn flush(partition: &Arc<Partition>) {
+    while Flush::run_next(partition) {}
+}
+
+/// Creates a partition with one replica, and a task that makes its records durable.
+pub fn flushing_leader(tasks: &Tasks) -> Arc<Partition> {
+    let leader = partition(&SimDisk::new(), &Configs::new(), &[], &[ME], &[ME]);
+    let queue = Arc::clone(&leader.disk().flushes);
+    tasks.spawn(TaskKind::LogFlush, "partition.flush", |stop| async move {
+        while let Some(partition) = queue.next_in_task(&stop).await {
+            flush(&partition);
+        }
+    });
+    leader
+}
+
+fn assert_unlocked() {
+    let _scope = blocking::allow();
+    assert!(blocking::is_allowed(), "the disk was called under the lock of a partition");
 }
 
 /// Creates a partition on this disk. `settings` are the settings of its topic, `started` those that
@@ -72,7 +95,7 @@ pub fn partition(
     replicas: &[BrokerId],
     isr: &[BrokerId],
 ) -> Arc<Partition> {
-    let files = OpenFiles::new(Arc::new(disk.clone()), 64);
+    let files = OpenFiles::new(Arc::new(disk.with_check(assert_unlocked)), 64);
     let image = Arc::new(MetadataImage::new(ClusterId("test".into())));
     let event = Arc::new(Event::FeatureLevelChanged { level: FEATURE_LEVEL_MAX });
     let version = MetadataVersion(1);

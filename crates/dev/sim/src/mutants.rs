@@ -43,7 +43,9 @@ fn can_find(plan: &Plan, mutant: Mutant) -> bool {
         Mutant::ForgetQueuedRequests => plan.brokers > 0 && plan.wakeup_delay_ms > 0,
         Mutant::LeadWhileUnsure => plan.has_bit_rot_at_end(),
         Mutant::ExpireSessions => plan.steady_brokers().next().is_some(),
-        Mutant::AcknowledgeWithoutSync | Mutant::ReuseJournalEarly => plan.cuts_power_of_broker(),
+        Mutant::AcknowledgeWithoutSync | Mutant::ReuseJournalEarly | Mutant::FreeJournalBeforeWrite => {
+            plan.cuts_power_of_broker()
+        }
         Mutant::LimitBatchesPerLeader => plan.holds_responses_of_broker(),
         Mutant::ForgetNextSchemaId => plan.has(Feature::Schemas),
         _ => plan.brokers > 0,

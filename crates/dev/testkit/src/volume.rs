@@ -1,9 +1,10 @@
-//! Mounts a small file system, so that a test can fill its disk.
+//! Mounts a small file system, so that a test can fill or freeze its disk.
 
 use std::{
     fs::{self, File},
+    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
-    process::Command,
+    process::{Child, Command, Stdio},
 };
 
 /// An ext4 file system in a file, mounted through a loop device. Dropping it unmounts it. Needs
@@ -34,6 +35,30 @@ impl SmallVolume {
     /// The mount point.
     pub fn path(&self) -> &Path {
         &self.mount_point
+    }
+
+    /// Makes all writes wait until the result is dropped, or this process ends.
+    ///
+    /// # Errors
+    /// Returns an error if this machine does not support it.
+    pub fn freeze(&self) -> Result<FrozenVolume, String> {
+        // A process that waits for the volume cannot be killed, so this one must outlive the test.
+        let mut thaw = Command::new("sh");
+        thaw.args(["-c", r#"read -r _; fsfreeze --unfreeze "$0""#]).arg(&self.mount_point);
+        let frozen = FrozenVolume(
+            thaw.stdin(Stdio::piped()).process_group(0).spawn().map_err(|error| format!("sh: {error}"))?,
+        );
+        run(Command::new("fsfreeze").arg("--freeze").arg(&self.mount_point)).map(|()| frozen)
+    }
+}
+
+/// The process that thaws a volume when its input ends.
+#[derive(Debug)]
+pub struct FrozenVolume(Child);
+
+impl Drop for FrozenVolume {
+    fn drop(&mut self) {
+        let _ = self.0.wait();
     }
 }
 

@@ -6,6 +6,7 @@
 
 use std::{
     any::Any,
+    cell::Cell,
     future::Future,
     marker::PhantomData,
     panic::resume_unwind,
@@ -21,6 +22,51 @@ use tokio::{
 use transport::simulation;
 
 use crate::cpu;
+
+thread_local! {
+    /// The sum of the weights of this thread's [scopes](BlockingScope).
+    static SCOPES: Cell<i64> = const { Cell::new(0) };
+}
+
+/// Declares until it is dropped whether this thread may wait for a disk. Simulated disks check
+/// that. A scope cannot be held across an `await`.
+#[derive(Debug)]
+#[must_use = "the scope ends when this is dropped"]
+pub struct BlockingScope {
+    weight: i64,
+    thread: PhantomData<*const ()>,
+}
+
+impl BlockingScope {
+    #[inline]
+    fn enter(weight: i64) -> Self {
+        SCOPES.set(SCOPES.get() + weight);
+        Self { weight, thread: PhantomData }
+    }
+}
+
+impl Drop for BlockingScope {
+    #[inline]
+    fn drop(&mut self) {
+        SCOPES.set(SCOPES.get() - self.weight);
+    }
+}
+
+/// Declares that this code does not run on an async worker. [`run`] does so for its work.
+pub fn allow() -> BlockingScope {
+    BlockingScope::enter(1)
+}
+
+/// Declares that this thread holds a lock that async workers need. This overrides [`allow`].
+#[inline]
+pub fn forbid() -> BlockingScope {
+    BlockingScope::enter(i32::MIN.into())
+}
+
+/// Whether this thread may wait for a disk.
+pub fn is_allowed() -> bool {
+    SCOPES.get() > 0
+}
 
 /// Runs `work` on the blocking thread pool.
 ///
@@ -120,6 +166,10 @@ type AnyResult = Box<dyn Any + Send>;
 #[expect(clippy::disallowed_methods, reason = "the owner of the task is the returned future")]
 fn start(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
     let work = cpu::charged(work);
+    let work = move || {
+        let _scope = allow();
+        work()
+    };
     if has_threads() { tokio::task::spawn_blocking(work) } else { tokio::task::spawn(async move { work() }) }
 }
 

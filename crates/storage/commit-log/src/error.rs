@@ -105,15 +105,6 @@ impl DiskError {
     }
 }
 
-impl LogError {
-    /// Whether a batch that was [appended](crate::Log::append) on its own is guaranteed not to be
-    /// in the log, even after reopening. This holds if the disk was full: the next open truncates
-    /// the partial batch.
-    pub fn nothing_appended(&self) -> bool {
-        matches!(self, Self::Fenced(Fence(error)) if error.is_disk_full())
-    }
-}
-
 /// An error while reading a segment's index.
 #[derive(Debug, Clone)]
 pub(crate) enum IndexError {

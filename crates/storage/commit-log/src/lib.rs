@@ -25,7 +25,7 @@ mod open_files;
 mod options;
 mod removed_files;
 mod segment;
-mod write_back;
+mod write_queue;
 
 pub mod disk;
 pub mod inspect;
@@ -38,14 +38,14 @@ pub use derived::{
 };
 pub use error::{Damage, DiskError, Fence, LogError};
 pub use log::{
-    AgeCheck, AgeCheckResult, AppendedBatch, CacheRelease, CheckpointJob, CheckpointResult, CleanMarkRemoval,
-    CleanMarkRemoved, CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FillError,
-    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, JournalFlush, Log, LogFiles, LogStartJob,
-    NEW_LOG_FILES, Origin, ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport,
-    RejectedBatch, ReplicaError, RetentionOptions, ScrubJob, ScrubResult, SwapJob, TimestampMatch,
-    TimestampQuery, TimestampSpec, TransactionGuard, TransactionMarker, detach_batch,
+    AgeCheck, AgeCheckResult, AppendedBatch, BatchRead, CacheRelease, CheckpointJob, CheckpointResult,
+    CompactionJob, CompactionOptions, CompactionStep, DurableOffset, FileRange, FileRemoval, FillError,
+    FillJob, FilledRange, FlushJob, FlushResult, IndexRebuildJob, Log, LogFiles, LogStartJob, NEW_LOG_FILES,
+    Origin, ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch,
+    ReplicaError, RetentionOptions, ScrubJob, ScrubResult, StoredBatch, SwapJob, TimestampMatch,
+    TimestampQuery, TimestampSpec, TransactionGuard, TransactionMarker, WriteJob, WriteResult,
+    WriteTimeLookup, WriteTimes, detach_batch,
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};
 pub use removed_files::RemovedFiles;
-pub use write_back::WriteBackQueue;

@@ -17,7 +17,6 @@ use crate::{
     disk::{Disk, DiskFile, RealDisk, ScratchMemory},
     error::is_out_of_files,
     removed_files::{RemovedFiles, STEP_BYTES},
-    write_back::WriteBackQueue,
 };
 
 /// Default maximum number of open files.
@@ -41,7 +40,6 @@ pub struct OpenFiles {
     /// The number of calls of that method.
     round: AtomicUsize,
     removed: RemovedFiles,
-    write_back: WriteBackQueue,
 }
 
 /// A file that a log holds open for appends.
@@ -101,11 +99,6 @@ impl OpenFiles {
         &self.removed
     }
 
-    /// Returns the ranges that the owner should write ahead of the next checkpoint.
-    pub fn write_back(&self) -> &WriteBackQueue {
-        &self.write_back
-    }
-
     /// Removes the large files of a directory that the caller deletes next, and reports no errors.
     pub fn remove_large_files(&self, dir: &Path) {
         // The target of a symbolic link is not ours.
@@ -137,7 +130,6 @@ impl OpenFiles {
             rapid_segments: AtomicUsize::new(usize::MAX),
             round: AtomicUsize::new(0),
             removed: RemovedFiles::default(),
-            write_back: WriteBackQueue::default(),
         }
     }
 

@@ -251,7 +251,7 @@ settings! {
         long(0), "120000",
         "Minimum time before another fetch session can replace this one.";
     ReadOnly "num.flush.threads" NUM_FLUSH_THREADS: usize = int(1), "4",
-        "Number of threads that sync logs to disk. Never more than 64.";
+        "Number of threads that sync logs, for each data directory. Never more than 64.";
     PerBroker "num.partitions" NUM_PARTITIONS: i32 = int(1), "1",
         "Default number of partitions for new topics.";
     ReadOnly "num.recovery.threads.per.data.dir" NUM_RECOVERY_THREADS_PER_DATA_DIR: usize = int(1), "4",

@@ -67,17 +67,15 @@ fn parse_key(key: &[u8]) -> Option<MetadataVersion> {
 
 #[cfg(test)]
 mod tests {
-    use commit_log::disk::sim::SimDisk;
     use record_batch::BatchBuilder;
-    use replica_manager::testing::{ME, partition};
+    use replica_manager::testing::flushing_leader;
 
     use super::*;
 
     #[tokio::test]
     async fn the_last_record_has_the_place_of_the_writer() {
-        // Records count as durable without a sync.
-        let settings = [("flush.policy".to_owned(), "os".to_owned())].into();
-        let partition = partition(&SimDisk::new(), &settings, &[], &[ME], &[ME]);
+        let tasks = runtime::Tasks::new();
+        let partition = flushing_leader(&tasks);
         let (epoch, _) = partition.leader_epoch().unwrap();
         assert_eq!(last_version(&partition, epoch).await, Ok(None));
         for versions in [[3, 4], [5, 9]] {

@@ -49,7 +49,6 @@ impl<A> PendingActions<A> {
 mod tests {
     use std::sync::Arc;
 
-    use commit_log::disk::sim::SimDisk;
     use common::TopicName;
     use coordinator::{
         ProducerId,
@@ -58,7 +57,7 @@ mod tests {
             TransactionMemory, TransactionPartition, Verdict,
         },
     };
-    use replica_manager::testing::{ME, partition};
+    use replica_manager::testing::flushing_leader;
     use runtime::Tasks;
     use tokio::sync::{mpsc, oneshot, watch};
 
@@ -98,8 +97,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_committed_transaction_starts_its_markers() {
-        let settings = [("flush.policy".to_owned(), "os".to_owned())].into();
-        let partition = partition(&SimDisk::default(), &settings, &[], &[ME], &[ME]);
+        let tasks = runtime::Tasks::new();
+        let partition = flushing_leader(&tasks);
         let (requests, queue) = mpsc::channel(QUEUE_LENGTH);
         let (_config, config) = watch::channel(TransactionConfig::default());
         let (_context, context) = watch::channel(());

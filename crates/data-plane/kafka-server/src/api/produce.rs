@@ -37,14 +37,17 @@ use kafka_wire::messages::{
 use record_batch::{BatchHeader, Compression, InvalidBatch, ProducerId};
 use replica::Acks;
 use replica_manager::{
-    ClientBatch, LeadershipCheck, MarkedLog, Partition, PartitionError, PendingAck, ProducedBatch,
-    SchemaCheck, TopicRef, ValidationAllowance,
+    ClientBatch, LeadershipCheck, Partition, PartitionError, PendingAck, ProducedBatch, SchemaCheck,
+    TopicRef, ValidationAllowance,
 };
 use runtime::{
-    blocking, cpu,
+    cpu,
     spans::{self, Span},
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::{
+    sync::oneshot::error::TryRecvError,
+    time::{Instant, timeout_at},
+};
 
 use self::{
     target::{AllowedTopic, AppendError, find_partition},
@@ -187,12 +190,17 @@ async fn finish(
     acks: Option<Acks>,
 ) -> RequestOutcome {
     let span = if pending.is_empty() { None } else { spans::start_part("wait for replicas") };
-    for PendingPartition { topic_index, partition_index, partition, ack } in pending {
-        let error = match timeout_at(deadline, ack).await {
-            Ok(Ok(Ok(()))) => continue,
-            Ok(Ok(Err(error))) => error,
+    for PendingPartition { topic_index, partition_index, partition, mut ack } in pending {
+        // Most acknowledgements arrive together with the first one, and need no timer.
+        let result = match ack.try_recv() {
+            Err(TryRecvError::Empty) => timeout_at(deadline, ack).await.map(Result::ok),
+            ready => Ok(ready.ok()),
+        };
+        let error = match result {
+            Ok(Some(Ok(()))) => continue,
+            Ok(Some(Err(error))) => error,
             // The partition was removed while the request waited.
-            Ok(Err(_)) => PartitionError::Unknown,
+            Ok(None) => PartitionError::Unknown,
             Err(_) => partition.ack_timeout_error(),
         };
         let topic = response.responses.get_mut(topic_index);
@@ -316,9 +324,6 @@ async fn produce(
     guard: Option<&TransactionGuard>,
     allowance: &ValidationAllowance,
 ) -> Result<ProducedBatch, PartitionError> {
-    if let Some(marked) = MarkedLog::of(partition) {
-        blocking::run(move || marked.remove_mark()).await;
-    }
     // One request can contain thousands of batches that each expand a thousand times.
     if BatchHeader::parse(&batch).is_ok_and(|header| header.attributes.compression() != Ok(Compression::None))
     {
@@ -333,7 +338,8 @@ async fn produce(
         // Boxed, so that other topics do not reserve memory for this future.
         Box::pin(schemas::validate(context, partition, settings, &batch, &prepared, allowance)).await?;
     }
-    match partition.produce_prepared(prepared, acks, guard) {
+    partition.wait_for_disk().await;
+    match partition.produce_async(prepared, acks, guard).await {
         Ok(produced) => Ok(produced),
         Err(error) => Err(LeadershipCheck::confirm_refusal(partition, error, context.arrived).await),
     }

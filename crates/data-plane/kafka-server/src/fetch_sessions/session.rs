@@ -373,11 +373,12 @@ mod tests {
 
     #[test]
     fn idle_partitions_are_read_again_only_after_a_change() {
-        let configs = [("flush.policy".to_owned(), "os".to_owned())].into();
+        let configs = [].into();
         let logs = [(); 3].map(|()| testing::partition(&SimDisk::new(), &configs, &[], &[ME], &[ME]));
         let commit = |index: usize| {
             let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap();
             logs[index].produce(batch.into(), Acks::All).unwrap();
+            testing::flush(&logs[index]);
         };
         let marks = || logs.iter().map(|log| log.commit_mark()).enumerate().collect();
         let partitions = (0..3).map(|partition| FetchPartition { partition, ..FetchPartition::default() });

@@ -131,15 +131,14 @@ pub(super) fn read_chunk(
 
 #[cfg(test)]
 mod tests {
-    use commit_log::disk::sim::SimDisk;
-    use replica_manager::testing::{ME, partition};
+    use replica_manager::testing::flushing_leader;
 
     use super::*;
 
     #[tokio::test]
     async fn bodies_of_any_size_can_be_read_again() {
-        let settings = [("flush.policy".to_owned(), "os".to_owned())].into();
-        let partition = partition(&SimDisk::default(), &settings, &[], &[ME], &[ME]);
+        let tasks = runtime::Tasks::new();
+        let partition = flushing_leader(&tasks);
         for length in [INLINE_BYTES_MAX + 1, CHUNK_BYTES, 10 * CHUNK_BYTES + 7] {
             let body: Bytes = (0..length).map(|index| (index % 251) as u8).collect();
             let stored = write(&partition, Uuid::from_u128(1), &body).await.unwrap();

@@ -76,8 +76,9 @@ impl Cleaner {
         if limit == Offset(0) {
             return None;
         }
-        let planned = state.running().ok()?.log.plan_compaction(&settings, now.wall.confirmed_ms(), limit);
+        let planned = state.running().ok()?.log.propose_compaction(&settings, now.wall.confirmed_ms(), limit);
         drop(state);
+        let planned = planned.and_then(|job| job.map_or(Ok(None), CompactionJob::if_due));
         if let Err(LogError::Damaged(damage)) = &planned {
             partition.report_damage(damage);
         }
@@ -125,19 +126,19 @@ impl Cleaner {
             if !self.is_still_allowed(partition, &planned, job.end()) {
                 step.cancel();
             }
-            let mut state = partition.lock();
+            let mut state = partition.lock_with_log();
             let Ok(running) = state.running() else { return };
             let swap = match running.log.start_swap(step) {
                 Ok(Some(swap)) => swap,
                 // The log was truncated, or the step was canceled. The next round starts over.
-                Ok(None) => return,
+                Ok(None) => return partition.queue_write(&mut state, true),
                 Err(error) => return partition.storage_failed(&mut state, &error),
             };
             drop(state);
             let swapped = swap.run();
-            let mut state = partition.lock();
+            let mut state = partition.lock_with_log();
             let Ok(running) = state.running() else { return };
-            if let Err(error) = swapped.and_then(|()| running.log.finish_swap()) {
+            if let Err(error) = swapped.map(|()| running.log.complete_swap()) {
                 return partition.storage_failed(&mut state, &error);
             }
         }
@@ -234,8 +235,7 @@ mod tests {
         while partition.flush() {}
         assert!(!partition.checkpoint());
         Cleaner::default().compact(&partition, Some(Offset(i64::MAX)), &StopSignal::never());
-        let mut state = partition.lock();
-        let log = &state.running().unwrap().log;
+        let log = partition.take_log().unwrap().log;
         let is_retry = |id, time_ms, key| log.is_true_retry(&stamped(id, time_ms, key), Offset(0));
         assert!(is_retry(1, 5, b"a") && !is_retry(1, 6, b"a"));
         assert!(is_retry(2, 6, b"b") && !is_retry(2, 5, b"c"));

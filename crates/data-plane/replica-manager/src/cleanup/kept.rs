@@ -10,9 +10,10 @@ impl Cleaner {
     /// replica leads and the partition has records. Changes nothing. Blocks.
     pub fn explain_kept(&self, partition: &Partition) -> Option<String> {
         let now_ms = partition.services.now().wall.confirmed_ms();
+        partition.load_write_times();
         let mut state = partition.peek();
         state.running().ok()?.replica.as_leader()?;
-        let facts = self.retention_facts(partition, &mut state, now_ms).ok()??;
+        let facts = self.retention_facts(partition, &mut state, now_ms)?;
         let log_start = facts.log_start;
         if facts.tier.log_start(log_start) >= facts.high_watermark {
             return None;

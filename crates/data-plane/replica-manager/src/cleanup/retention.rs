@@ -9,7 +9,7 @@ use settings::broker_config;
 
 use super::cleaner::Cleaner;
 use crate::{
-    durability::log_start::LogStartChange,
+    durability::{flush::Flush, log_start::LogStartChange},
     partition::{
         Partition,
         options::{retention, total_retention},
@@ -34,6 +34,10 @@ impl Cleaner {
     pub(crate) fn apply_retention(&self, partition: &Arc<Partition>) -> bool {
         let services = &partition.services;
         let expiration = i64::from(services.config.get(broker_config::PRODUCER_ID_EXPIRATION_MS));
+        partition.load_write_times();
+        if unsynced_start(partition).is_some_and(|start| Flush::sync_until(partition, start).is_err()) {
+            return false;
+        }
         let mut state = partition.lock();
         let Ok(Running { log, replica, .. }) = state.running() else { return false };
         if log.fence().is_some() {
@@ -59,7 +63,8 @@ impl Cleaner {
         let moves_start = matches!(job, Ok(Some(_)));
         let segments = LogStartChange { partition, job }.run().unwrap_or(0);
         if is_following
-            && let Ok(Running { replica: Replica::Follower(follower), .. }) = partition.lock().running()
+            && let Ok(Running { replica: Replica::Follower(follower), .. }) =
+                partition.lock_with_log().running()
         {
             follower.end_deletion();
             partition.wake_readers();
@@ -84,18 +89,18 @@ impl Cleaner {
         }
         let now_ms = partition.services.now().wall.confirmed_ms();
         let limits = local_limits(partition, &state.desired);
-        let Some(facts) = self.retention_facts(partition, state, now_ms)? else { return Ok(None) };
+        let Some(facts) = self.retention_facts(partition, state, now_ms) else { return Ok(None) };
         let (limit, reason) = self.holds().release(partition.name(), &state.desired, facts);
         if reason == KeptBecause::StartUnknown {
             partition.services.tier.requests.add(partition);
         }
         let (Some(limits), Ok(Running { log, .. })) = (limits, state.running()) else { return Ok(None) };
-        if let Some(Ok(Some(_))) = now_ms.map(|now_ms| log.plan_age_check(&limits, now_ms)) {
+        if now_ms.and_then(|now_ms| log.plan_age_check(&limits, now_ms)).is_some() {
             self.age_checks.add(partition);
         }
         if let KeptBecause::CopiesUnconfirmed { end } = reason {
             // Only whole segments are worth a request to the store.
-            let end = log.expired_end(&limits, now_ms, end)?;
+            let end = log.expired_end(&limits, now_ms, end);
             if end > limit.max(log.log_start()) {
                 self.tiers.guard.request(partition, end);
             }
@@ -103,7 +108,7 @@ impl Cleaner {
         if limit < log.log_start() || limit == Offset(0) {
             return Ok(None);
         }
-        log.plan_retention(&limits, now_ms, limit)
+        log.plan_retention(&limits, now_ms, limit.min(log.durable().offset()))
     }
 
     /// Plans to move the start of the log to the limit of `deletion`, also within a segment.
@@ -114,7 +119,9 @@ impl Cleaner {
         deletion: Deletion,
     ) -> PlannedDeletion {
         let limit = self.confirmed_limit(partition, state, deletion);
-        state.running().map_or(Ok(None), |running| running.log.plan_log_start(limit))
+        state
+            .running()
+            .map_or(Ok(None), |Running { log, .. }| log.plan_log_start(limit.min(log.durable().offset())))
     }
 
     /// Returns the limit of `deletion`, and requests the confirmation that would raise it.
@@ -132,19 +139,18 @@ impl Cleaner {
         limit
     }
 
-    /// Collects the facts for the retention of a leader. Blocks.
+    /// Collects the facts for the retention of a leader.
     pub(super) fn retention_facts(
         &self,
         partition: &Partition,
         state: &mut PartitionState,
         now_ms: Option<i64>,
-    ) -> Result<Option<DeletionFacts>, LogError> {
+    ) -> Option<DeletionFacts> {
         let limits = local_limits(partition, &state.desired);
-        let Ok(Running { log, replica, .. }) = state.running() else { return Ok(None) };
-        let end =
-            limits.map_or(Ok(Offset(0)), |it| log.expired_end(&it, now_ms, replica.high_watermark()))?;
+        let Running { log, replica, .. } = state.running().ok()?;
+        let end = limits.map_or(Offset(0), |it| log.expired_end(&it, now_ms, replica.high_watermark()));
         let expiry = Expiry { end, is_clock_confirmed: now_ms.is_some() };
-        Ok(self.facts(partition, state, Deletion::Retention(expiry)))
+        self.facts(partition, state, Deletion::Retention(expiry))
     }
 
     fn facts(
@@ -156,6 +162,22 @@ impl Cleaner {
         let confirmed_copies = self.tiers.guard.confirmed_end(partition);
         Some(DeletionFacts { confirmed_copies, ..state.deletion_facts(partition, deletion)? })
     }
+}
+
+/// Returns the highest start that retention may give the log, if that offset is not durable yet.
+fn unsynced_start(partition: &Partition) -> Option<Offset> {
+    let now_ms = partition.services.now().wall.confirmed_ms();
+    let mut state = partition.peek();
+    let limits = local_limits(partition, &state.desired);
+    let tier = state.desired.tier();
+    let Running { log, replica, .. } = state.running().ok().filter(|it| it.log.fence().is_none())?;
+    let start = match replica.as_follower() {
+        Some(follower) => follower.pending_start(&LogView(log)),
+        None => limits
+            .map(|it| log.expired_end(&it, now_ms, replica.high_watermark()))
+            .max(Some(tier.log_start(log.log_start()))),
+    };
+    start.filter(|start| *start > log.durable().offset())
 }
 
 /// Returns the retention limits of the local log. Without copies in object storage, it holds all

@@ -35,7 +35,7 @@ impl Cleaner {
             let Ok(Running { log, .. }) = state.running() else { return };
             log.plan_age_check(&limits, now_ms)
         };
-        let Ok(Some(check)) = check else { return };
+        let Some(check) = check else { return };
         match check.run() {
             Ok(checked) => {
                 if let Ok(running) = partition.lock().running() {

@@ -1,7 +1,7 @@
 //! Detects data directories whose disk fails while the broker is running.
 //!
-//! A disk that hangs does not count as failed. Threads that use it can hold the locks of its
-//! partitions, so their logs cannot be closed, and its writes can still succeed later.
+//! A disk that hangs does not count as failed. Its logs cannot be closed, and its writes can still
+//! succeed later.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -144,7 +144,7 @@ mod tests {
             let link = Some(JournalLink { journal: Arc::clone(&journal), log: id });
             let mut log = Log::open_existing(dir, Arc::clone(&files), LogOptions::default(), link).unwrap().0;
             log.append_replicated(&batch.clone().into()).unwrap();
-            group.add(log.start_journal_flush().unwrap().unwrap()).unwrap();
+            assert!(log.start_journal_flush(&mut group).unwrap());
             group.write().unwrap().unwrap().sync().unwrap();
             fs::write(dir.join(segment), "").unwrap();
             id

@@ -12,10 +12,25 @@ use super::{
     rules::{ReserveAccess, fits_new_replicas},
     sample::DiskSpace,
 };
-use crate::{Partition, PartitionError, partition::state::PartitionState};
+use crate::{
+    Partition, PartitionError,
+    partition::{disk_queues::Patience, state::PartitionState},
+};
+
+/// Refuses an append to a stalled disk for which too many batches already wait.
+pub(crate) fn admit_to_memory(partition: &Partition) -> Result<(), PartitionError> {
+    if !partition.disk().refuses_appends(Patience::Producer) {
+        return Ok(());
+    }
+    Err(PartitionError::NothingAppended(format!(
+        "a disk of broker {} does not complete its writes; the log event `data_dir.hangs` names it",
+        partition.services.settings.broker_id
+    )))
+}
 
 /// Admits the records of a producer or an import to a leader's log.
 pub(crate) fn admit_produced(partition: &Partition, log: &Log, bytes: usize) -> Result<(), PartitionError> {
+    admit_to_memory(partition)?;
     let Err(refusal) = admit(partition, log, bytes, ReserveAccess::None) else { return Ok(()) };
     let state = match refusal {
         SpaceRefusal::AwaitsSample => "almost full",
@@ -42,6 +57,9 @@ pub(crate) fn admit_replicated(
     if records.is_empty() || !matches!(response, LeaderResponse::Records { .. }) {
         return true;
     }
+    if partition.disk().refuses_appends(Patience::Follower) {
+        return false;
+    }
     let services = partition.services();
     let me = services.settings.broker_id;
     let metadata = &state.desired.metadata.partition;
@@ -61,11 +79,11 @@ pub(crate) fn admit_replicated(
     false
 }
 
-/// Whether a former leader must not fetch yet. It has all records, so it would rejoin the ISR and
-/// get the leadership back before producers have found its successor.
-pub(crate) fn has_just_handed_over(partition: &Partition) -> bool {
+/// Whether a replica that has left the ISR must not fetch yet. With all records, it would rejoin
+/// while its disk is stalled, or get the leadership back before producers have found its successor.
+pub(crate) fn must_stay_out(partition: &Partition) -> bool {
     let services = partition.services();
-    services.disks.withdrawals.has_just_handed_over(partition.name().id())
+    (partition.disk().is_stalled() || services.disks.withdrawals.has_just_handed_over(partition.name().id()))
         && !partition.peek().desired.metadata.partition.isr.contains(&services.settings.broker_id)
 }
 
@@ -78,7 +96,11 @@ fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) 
 
 /// Whether the disk of this replica would accept producers if the replica were the leader.
 pub fn accepts_producers(partition: &Partition) -> bool {
-    partition.peek().running().is_ok_and(|running| !partition.services.disks.is_full(running.log.dir()))
+    !partition.disk().is_stalled()
+        && partition
+            .peek()
+            .running()
+            .is_ok_and(|running| !partition.services.disks.is_full(running.log.dir()))
 }
 
 /// Returns the maximum size of the next segment that compaction writes.

@@ -1,14 +1,15 @@
-//! Passes the leadership from a full replica to replicas that have space.
+//! Takes leaders with a full disk, and all replicas with a stalled one, out of the ISR.
 //!
-//! A leader leaves the ISR only if `min.insync.replicas` followers accept producers. Otherwise,
+//! A replica leaves only if `min.insync.replicas` other members accept producers. Otherwise,
 //! leaving would help no producer, and a smaller ISR could not commit transaction markers.
+//! A stalled leader can commit nothing, so it needs only one such member.
 
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::{HAS_SPACE_TIMESTAMP, Partition, Partitions};
+use crate::{HAS_SPACE_TIMESTAMP, Partition, Partitions, partition::state::Stage};
 
 /// The pause between rounds. Producers that retry add their leaders to the next round.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -25,22 +26,48 @@ pub(super) async fn run(partitions: Partitions) {
             // The withdrawal may have been sent in place of a leader's own proposal.
             services.isr_proposals().add(&partition);
         }
-        let leaders: Vec<_> =
-            services.disks.withdrawals.take_full_leaders().into_iter().filter_map(find).collect();
-        for leaders in leaders.chunks(QUERIES_MAX) {
-            join_all(leaders.iter().cloned().map(hand_over)).await;
+        let full = services.disks.withdrawals.take_full_leaders().into_iter().filter_map(find).collect();
+        for (replicas, is_stalled) in [(full, false), (stalled_replicas(&partitions), true)] {
+            for replicas in replicas.chunks(QUERIES_MAX) {
+                join_all(replicas.iter().map(|it| hand_over(it, is_stalled))).await;
+            }
         }
     }
 }
 
-async fn hand_over(partition: Arc<Partition>) {
+/// Returns the members of an ISR that wait for a stalled disk. All disks share the threads that
+/// create and open replicas, so this includes those that are not open, or not in the table yet.
+fn stalled_replicas(partitions: &Partitions) -> Vec<Arc<Partition>> {
+    let services = partitions.services();
+    let mut stalled = Vec::new();
+    if !services.syncs.is_any_stalled() {
+        return stalled;
+    }
+    let image = services.config.image();
+    let mut defaults = services.config.topic_defaults();
+    let is_stalled =
+        |it: &Arc<Partition>| it.disk().is_stalled() || matches!(it.peek().stage, Stage::Opening);
+    for topic in image.read(|state| state.topics().cloned().collect::<Vec<_>>()) {
+        for member in topic.partitions.iter().filter(|it| it.isr.contains(&services.settings.broker_id)) {
+            let known = partitions.get_by_id(topic.topic_id, member.id);
+            let replica = known
+                .or_else(|| partitions.unlisted(image, &topic, &defaults.shared_config(&topic), member.id));
+            stalled.extend(replica.filter(is_stalled));
+        }
+    }
+    stalled
+}
+
+async fn hand_over(partition: &Arc<Partition>, is_stalled: bool) {
     let services = partition.services();
     let me = services.settings.broker_id;
     let desired = partition.peek().desired.clone();
     let metadata = &desired.metadata.partition;
-    let needed = metadata.min_isr(desired.config.min_insync).max(1);
+    let leads = metadata.leader == Some(me);
+    let needed = if leads && is_stalled { 1 } else { metadata.min_isr(desired.config.min_insync).max(1) };
     let Some(peers) = services.peers() else { return };
-    if metadata.leader != Some(me) || metadata.isr.len() <= needed {
+    let has_reason = if is_stalled { services.syncs.is_any_stalled() } else { leads };
+    if !has_reason || !metadata.isr.contains(&me) || metadata.isr.len() <= needed {
         return;
     }
     let query = |id: &_| {
@@ -51,6 +78,6 @@ async fn hand_over(partition: Arc<Partition>) {
     let with_space = join_all(queries).await.iter().filter(|it| matches!(it, Ok(Some(_)))).count();
     if with_space >= needed {
         services.disks.withdrawals.add(partition.name().id(), me, metadata);
-        services.isr_proposals().add(&partition);
+        services.isr_proposals().add(partition);
     }
 }

@@ -19,6 +19,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Takes the first samples and starts the tasks. This must precede the opening of logs.
 pub async fn start(tasks: &Tasks, partitions: &Partitions) {
+    let all = partitions.clone();
+    tasks.spawn(TaskKind::Background, "disk-space.handover", move |stop| async move {
+        stop.or(handover::run(all)).await;
+    });
     let services = partitions.services();
     let min_free_bytes = services.settings.min_free_bytes;
     if min_free_bytes == 0 {
@@ -31,10 +35,6 @@ pub async fn start(tasks: &Tasks, partitions: &Partitions) {
         let monitor = blocking::run(move || monitor.sample()).await;
         tasks.spawn(TaskKind::Background, "disk-space.monitor", move |stop| monitor.run(stop));
     }
-    let partitions = partitions.clone();
-    tasks.spawn(TaskKind::Background, "disk-space.handover", move |stop| async move {
-        stop.or(handover::run(partitions)).await;
-    });
 }
 
 /// Makes room for the files that a broker writes when it opens a data directory. Blocks.

@@ -20,8 +20,9 @@ const RESERVE_BYTES_MAX: u64 = 1 << 30;
 const RESERVE_INODES_MIN: u64 = 256;
 const RESERVE_INODES_MAX: u64 = 10_000;
 
-/// Enough for a metadata node to resume, and for logs to reopen and store their new starts.
-const BALLAST_BYTES_MAX: u64 = 8 << 20;
+/// Enough for a metadata node to resume, and for logs to write the batches in memory, reopen and
+/// store their new starts.
+const BALLAST_BYTES_MAX: u64 = 32 << 20;
 const BALLAST_INODES_MAX: u64 = 32;
 
 /// The space that a new replica takes after its directory was created, up to its first record.

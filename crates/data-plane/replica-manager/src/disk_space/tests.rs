@@ -63,9 +63,9 @@ fn thresholds_follow_the_size_of_the_disk_and_the_setting() {
         let bytes = SpaceVerdict::decide(DiskSpace { total_bytes, ..DISK }, setting).bytes;
         [bytes.warning, bytes.reserve, bytes.ballast]
     };
-    assert_eq!(thresholds(100 * GB, 10 * GB), [5 * GB, 1 << 30, 8 * MIB]);
-    assert_eq!(thresholds(4_000 * GB, 10 * GB), [10 * GB, 1 << 30, 8 * MIB]);
-    assert_eq!(thresholds(4_000 * GB, GB), [GB, GB / 2, 8 * MIB]);
+    assert_eq!(thresholds(100 * GB, 10 * GB), [5 * GB, 1 << 30, 32 * MIB]);
+    assert_eq!(thresholds(4_000 * GB, 10 * GB), [10 * GB, 1 << 30, 32 * MIB]);
+    assert_eq!(thresholds(4_000 * GB, GB), [GB, GB / 2, 32 * MIB]);
     assert_eq!(thresholds(64 * MIB, GB), [16 * MIB, 8 * MIB, 4 * MIB]);
     assert_eq!(thresholds(0, GB), [0; 3], "some file systems report no size");
     assert_eq!(thresholds(GB, 0), [0; 3]);

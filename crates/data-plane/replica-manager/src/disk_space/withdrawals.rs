@@ -1,4 +1,4 @@
-//! The replicas that leave the ISR because their disk is full.
+//! The replicas that leave the ISR because their disk is full or stalled.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -23,7 +23,7 @@ impl<'a> Checkpoint<'a> {
     pub(crate) fn queue_if_due(partition: &Arc<Partition>, state: &mut PartitionState) {
         if !state.checkpoint_queued && state.running().is_ok_and(|running| running.log.checkpoint_due()) {
             state.checkpoint_queued = true;
-            partition.services.syncs.checkpoints.push(Arc::clone(partition));
+            partition.disk().checkpoints.push(Arc::clone(partition));
         }
     }
 
@@ -33,7 +33,7 @@ impl<'a> Checkpoint<'a> {
     }
 
     fn plan(partition: &'a Arc<Partition>) -> Option<Self> {
-        let mut state = partition.lock();
+        let mut state = partition.lock_with_log();
         state.checkpoint_queued = false;
         let planned = state.running().ok()?.log.start_checkpoint();
         let job = planned.inspect_err(|error| partition.storage_failed(&mut state, error)).ok()??;
@@ -48,14 +48,15 @@ impl<'a> Checkpoint<'a> {
         if let Some(release) = self.release {
             release.run();
         }
-        let mut state = self.partition.lock();
+        let mut state = self.partition.lock_with_log();
         state.checkpoint_queued = false;
         let Ok(running) = state.running() else { return false };
         let completed = running.log.complete_checkpoint(done);
         // Segments below the start of the log are kept until recovery no longer needs them.
-        match completed.and_then(|()| running.log.delete_obsolete_segments(SEGMENTS_PER_PASS)) {
-            Ok(_) => {
+        match completed.and_then(|()| running.log.queue_obsolete_segments(SEGMENTS_PER_PASS)) {
+            Ok(deleted) => {
                 state.checkpoint_queued = running.log.checkpoint_due();
+                self.partition.queue_write(&mut state, deleted > 0);
                 state.checkpoint_queued
             }
             Err(error) => {

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use commit_log::{FlushJob, FlushResult};
+use common::Offset;
 
 use super::checkpoint::Checkpoint;
-use crate::partition::{Partition, state::PartitionState};
+use crate::partition::{Partition, PartitionError, state::PartitionState};
 
 /// A planned sync of the files of one log.
 pub(crate) struct Flush<'a> {
@@ -21,6 +22,26 @@ impl<'a> Flush<'a> {
     /// due immediately. Blocks.
     pub(crate) fn run_next(partition: &Arc<Partition>) -> bool {
         Flush::plan(partition).is_some_and(Flush::run)
+    }
+
+    /// Makes the records below `end` durable, regardless of the flush policy. Blocks.
+    pub(crate) fn sync_until(partition: &Arc<Partition>, end: Offset) -> Result<(), PartitionError> {
+        // Two callers would cancel each other's flushes, and a reopening would miss a failed sync.
+        let _opening = partition.opening();
+        let mut state = partition.lock_with_log();
+        while let log = &mut state.running()?.log
+            && log.durable().offset() < end
+            && let Some(job) = log.restart_flush()?
+        {
+            drop(state);
+            let done = job.run();
+            state = partition.lock_with_log();
+            let completed = state.running()?.log.complete_flush(done);
+            completed.inspect_err(|error| partition.storage_failed(&mut state, error))?;
+            Checkpoint::queue_if_due(partition, &mut state);
+            partition.handle_append(&mut state);
+        }
+        Ok(())
     }
 
     fn plan(partition: &'a Arc<Partition>) -> Option<Self> {
@@ -44,11 +65,8 @@ impl<'a> Flush<'a> {
         let done = job.run();
         let mut state = partition.lock();
         let again = Self::complete(partition, &mut state, done);
-        if again
-            && let Ok(running) = state.running()
-            && let Some(journal) = partition.services.syncs.of_journal(&running.log)
-        {
-            journal.push(Arc::clone(partition));
+        if again && state.running().is_ok_and(|running| running.log.journal_for_flush().is_some()) {
+            partition.queue_flush(&mut state);
             return false;
         }
         again
@@ -60,6 +78,14 @@ impl<'a> Flush<'a> {
         state: &mut PartitionState,
         done: FlushResult,
     ) -> bool {
+        if state.is_checked_out() {
+            partition.run_or_defer(state, |partition, state| {
+                if Flush::complete(partition, state, done) {
+                    partition.queue_flush(state);
+                }
+            });
+            return false;
+        }
         let Ok(running) = state.running() else {
             state.flush_queued = false;
             return false;
@@ -69,7 +95,7 @@ impl<'a> Flush<'a> {
             partition.storage_failed(state, &error);
             return false;
         }
-        let again = state.is_sync_due(partition.services.monotonic_ms());
+        let again = state.is_sync_due(|| partition.services.monotonic_ms());
         Checkpoint::queue_if_due(partition, state);
         state.flush_queued = again;
         partition.handle_log_change(state);
@@ -90,7 +116,7 @@ mod tests {
     use super::*;
     use crate::{
         Cleaner,
-        partition::PartitionEvent,
+        partition::{PartitionEvent, state::Stage},
         replication::follow::NextFetch,
         testing::{self, ME, SyncNow as _, leader},
     };
@@ -114,14 +140,20 @@ mod tests {
         assert!(acks.iter_mut().all(|ack| ack.try_recv().is_err()), "no batch is durable yet");
         let calls = disk.calls();
         assert!(!partition.flush());
-        assert_eq!(disk.calls(), calls + 1);
+        assert_eq!(disk.calls(), calls + 2, "one write and one sync");
         assert!(acks.iter_mut().all(|ack| ack.try_recv() == Ok(Ok(()))));
     }
 
     /// Runs the queued sync after the log has synced itself, as it does to repair damage.
     fn flush_after_the_log(partition: &Arc<Partition>) {
         assert!(partition.lock().flush_queued);
-        partition.lock().running().unwrap().log.flush().unwrap();
+        let mut state = partition.lock();
+        let Stage::Running(mut running) = std::mem::replace(&mut state.stage, Stage::Opening) else {
+            panic!("the log is open")
+        };
+        drop(state);
+        running.log.flush().unwrap();
+        partition.lock().stage = Stage::Running(running);
         assert!(!partition.flush());
     }
 
@@ -185,17 +217,20 @@ mod tests {
                 let mut batch = BatchBuilder::default();
                 batch.record(0, None, Some(&[7; 900_000]));
                 let produced = partition.produce(batch.build(Offset(0)).unwrap().into(), Acks::All).unwrap();
-                assert_eq!(produced.ack.unwrap().try_recv(), Ok(Ok(())), "the batch counts as durable");
+                let mut ack = produced.ack.unwrap();
+                assert!(ack.try_recv().is_err(), "a killed process would lose the batch");
+                partition.write();
+                assert_eq!(ack.try_recv(), Ok(Ok(())));
             };
             large();
             assert!(!partition.lock().flush_queued, "a few records can wait");
-            // The first sync of an epoch also writes the index, under the lock.
             while partition.flush() {}
             (0..5).for_each(|_| large());
             assert!(partition.lock().flush_queued, "many records cannot wait");
             let other = Arc::clone(&partition);
             disk.interrupt_after(0, move || {
                 let last = produce(&other);
+                other.write();
                 assert!(other.high_watermark() > Some(last));
             });
             assert!(!partition.flush(), "the records since are few again");

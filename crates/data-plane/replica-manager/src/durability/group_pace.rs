@@ -35,10 +35,11 @@ impl GroupPace {
         group: impl Iterator<Item = ReplicaId>,
         now: Instant,
     ) -> Duration {
-        for partition in group.take(self.partitions_min) {
-            self.recent.retain(|(known, _)| *known != partition);
-            self.recent.push((partition, now));
-        }
+        let mut group: Vec<_> = group.take(self.partitions_min).collect();
+        let order = |(topic, partition): &ReplicaId| (*partition, *topic);
+        group.sort_unstable_by_key(order);
+        self.recent.retain(|(known, _)| group.binary_search_by_key(&order(known), order).is_err());
+        self.recent.extend(group.into_iter().map(|partition| (partition, now)));
         self.recent.drain(..self.recent.len().saturating_sub(self.partitions_min));
         let is_fresh = self.recent.first().is_some_and(|(_, written)| now < *written + WINDOW);
         if is_fresh && self.recent.len() == self.partitions_min { INTERVAL } else { Duration::ZERO }

@@ -1,12 +1,10 @@
 //! The thread that writes the groups of a journal.
 //!
 //! All partitions of a disk depend on it, so it waits for nothing but its own write and sync. Large
-//! flushes go to the flush threads. A partition can stay locked for several syncs, for example
-//! during a truncation, so other threads wait for locks.
+//! flushes go to the flush threads.
 
 use std::{
-    cell::Cell,
-    sync::{Arc, MutexGuard},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -17,10 +15,7 @@ use commit_log::{
 use tokio::time::Instant;
 
 use super::{flush::Flush, group_pace::GroupPace, journals::DirectoryJournal, waits::Waits};
-use crate::partition::{Partition, state::PartitionState, sync_queues::SyncQueue};
-
-/// The attempts to lock a partition that take about as long as an append.
-const APPEND_SPINS: usize = 200;
+use crate::partition::Partition;
 
 /// See the [module](self).
 pub(super) struct JournalWriter {
@@ -29,44 +24,22 @@ pub(super) struct JournalWriter {
     /// The partitions with a flush in the group.
     members: Vec<Arc<Partition>>,
     pace: GroupPace,
-    busy: Arc<SyncQueue<BusyPartition>>,
+
     waits: Waits,
 }
 
-/// A partition that was locked when its flush had to be started, or completed with this result.
-pub(super) struct BusyPartition(Arc<Partition>, Cell<Option<FlushResult>>);
-
-impl BusyPartition {
-    fn new(partition: &Arc<Partition>, result: Option<FlushResult>) -> Self {
-        Self(Arc::clone(partition), Cell::new(result))
-    }
-
-    /// Waits for the lock. Never has more work.
-    pub(super) fn resume(&self) -> bool {
-        let mut state = self.0.lock();
-        if self.1.take().is_none_or(|result| Flush::complete(&self.0, &mut state, result)) {
-            self.0.queue_flush(&mut state);
-        }
-        false
-    }
-}
-
 impl JournalWriter {
-    pub(super) fn new(
-        directory: Arc<DirectoryJournal>,
-        busy: Arc<SyncQueue<BusyPartition>>,
-        waits: Waits,
-    ) -> Self {
+    pub(super) fn new(directory: Arc<DirectoryJournal>, waits: Waits) -> Self {
         let group = Group::new(Arc::clone(&directory.journal));
         let pace = GroupPace::new(directory.paced_partitions);
-        Self { directory, group, members: Vec::new(), pace, busy, waits }
+        Self { directory, group, members: Vec::new(), pace, waits }
     }
 
     pub(super) async fn run(mut self) {
-        while let Some(first) = self.waits.next(&self.directory.queue).await {
+        while let Some(first) = self.waits.next(&self.directory.disk.group).await {
             let started = Instant::now();
             let interval = self.write_group(first).await;
-            self.waits.pause_until(&self.directory.queue, started + interval).await;
+            self.waits.pause_until(&self.directory.disk.group, started + interval).await;
         }
     }
 
@@ -74,10 +47,11 @@ impl JournalWriter {
     async fn write_group(&mut self, first: Arc<Partition>) -> Duration {
         self.collect(first);
         let interval = self.pace.interval_after(self.members.iter().map(|it| it.name().id()), Instant::now());
+        self.directory.disk.is_paced.store(!interval.is_zero(), Ordering::Relaxed);
         let interval = if self.group.is_full() { Duration::ZERO } else { interval };
-        let written = self.group.write();
+        let written = self.directory.disk.watch(|| self.group.write());
         self.waits.before_sync().await;
-        let results = sync(written);
+        let results = self.directory.disk.watch(|| sync(written));
         self.complete(results);
         interval
     }
@@ -85,34 +59,19 @@ impl JournalWriter {
     /// Starts the flushes of the queued partitions, until the group is full.
     fn collect(&mut self, first: Arc<Partition>) {
         let mut next = Some(first);
-        let mut locked = Vec::new();
         while let Some(partition) = next {
-            if self.waits.try_lock(&partition, 0).map(|state| self.add(&partition, state)).is_none() {
-                locked.push(partition);
-            }
-            next = if self.group.is_full() { None } else { self.directory.queue.pop() };
-        }
-        for partition in locked {
-            let state =
-                if self.group.is_full() { None } else { self.waits.try_lock(&partition, APPEND_SPINS) };
-            match state {
-                Some(state) => self.add(&partition, state),
-                None => self.busy.push(BusyPartition::new(&partition, None)),
-            }
+            self.add(partition);
+            next = if self.group.is_full() { None } else { self.directory.disk.group.pop() };
         }
     }
 
-    fn add(&mut self, partition: &Arc<Partition>, mut state: MutexGuard<'_, PartitionState>) {
-        let flush = state.running().ok().and_then(|running| {
-            // The log may have moved to another directory since it was queued.
-            running.log.journal_for_flush().filter(|it| Arc::ptr_eq(it, &self.directory.journal))?;
-            running.log.start_journal_flush().ok().flatten()
-        });
-        drop(state);
-        match flush.map(|flush| self.group.add(flush)) {
-            Some(Ok(())) => self.members.push(Arc::clone(partition)),
-            // The flush threads also handle logs that are closed, fenced or already durable.
-            _ => partition.services.syncs.flushes.push(Arc::clone(partition)),
+    fn add(&mut self, partition: Arc<Partition>) {
+        let added =
+            partition.lock().running().map(|running| running.log.start_journal_flush(&mut self.group));
+        match added {
+            Ok(Ok(true)) => self.members.push(partition),
+            // The flush threads also handle logs that are closed, fenced, moved or already durable.
+            _ => partition.disk().flushes.push(Arc::clone(&partition)),
         }
     }
 
@@ -121,13 +80,10 @@ impl JournalWriter {
         let mut results = results.into_iter();
         for partition in self.members.drain(..) {
             let Some(result) = results.next() else {
-                partition.services.syncs.flushes.push(Arc::clone(&partition));
+                partition.disk().flushes.push(Arc::clone(&partition));
                 continue;
             };
-            let Some(mut state) = self.waits.try_lock(&partition, APPEND_SPINS) else {
-                self.busy.push(BusyPartition::new(&partition, Some(result)));
-                continue;
-            };
+            let mut state = partition.lock();
             if Flush::complete(&partition, &mut state, result) {
                 partition.queue_flush(&mut state);
             }
@@ -157,7 +113,7 @@ mod tests {
         journal::LogId,
     };
     use common::Offset;
-    use futures_util::{FutureExt as _, future::join};
+    use futures_util::FutureExt as _;
     use record_batch::BatchBuilder;
     use replica::Acks;
     use runtime::StopSignal;
@@ -174,11 +130,8 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let model = leader(disk, &[]);
         disk.create_dir(root.path()).unwrap();
-        let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()));
-        model
-            .services
-            .syncs
-            .set_journals(vec![(Arc::clone(&directory.journal), Arc::clone(&directory.queue))]);
+        let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()), usize::MAX);
+        model.services.syncs.set_disks(vec![(Arc::clone(&directory.journal), Arc::clone(&directory.disk))]);
         directory.journal.grow().unwrap();
         let open = |id| {
             let dir = root.path().join(format!("orders-{id}"));
@@ -190,7 +143,7 @@ mod tests {
             partition.open(&dir, Default::default());
             partition
         };
-        ((0..count).map(open).collect(), JournalWriter::new(directory, Arc::default(), Waits::Blocking))
+        ((0..count).map(open).collect(), JournalWriter::new(directory, Waits::Blocking))
     }
 
     fn produce(partition: &Arc<Partition>, bytes: usize) -> PendingAck {
@@ -199,7 +152,7 @@ mod tests {
     }
 
     fn write_group(writer: &mut JournalWriter) {
-        writer.write_group(writer.directory.queue.pop().unwrap()).now_or_never().unwrap();
+        writer.write_group(writer.directory.disk.group.pop().unwrap()).now_or_never().unwrap();
     }
 
     #[test]
@@ -216,57 +169,50 @@ mod tests {
         assert_eq!(disk.calls(), calls + 2);
         assert!(acks[1..].iter_mut().all(|ack| ack.try_recv() == Ok(Ok(()))));
         assert!(large.try_recv().is_err());
-        partitions[0].services.syncs.flushes.pop().unwrap().flush();
+        partitions[0].disk().flushes.pop().unwrap().flush();
         assert_eq!(large.try_recv(), Ok(Ok(())));
     }
 
     #[test]
-    fn a_locked_partition_does_not_delay_the_others() {
+    fn a_checked_out_log_does_not_delay_the_others() {
         let (partitions, mut writer) = leaders(&SimDisk::new(), 2);
         let [mut first, mut second] = [0, 1].map(|index| produce(&partitions[index], 100));
-        let busy = Arc::clone(&writer.busy);
-        let locked = partitions[0].lock();
-        write_group(&mut writer);
-        drop(locked);
+        partitions[0]
+            .check_out(partitions[0].lock(), |_| {
+                write_group(&mut writer);
+                partitions[0].disk().flushes.pop().unwrap().flush();
+            })
+            .unwrap();
         assert_eq!(second.try_recv(), Ok(Ok(())));
-        busy.pop().unwrap().resume();
-        writer.collect(writer.directory.queue.pop().unwrap());
+
+        writer.collect(writer.directory.disk.group.pop().unwrap());
         let mut during_sync = produce(&partitions[0], 100);
         let results = sync(writer.group.write());
-        let locked = partitions[0].lock();
-        writer.complete(results);
-        drop(locked);
-        busy.pop().unwrap().resume();
+        partitions[0].check_out(partitions[0].lock(), |_| writer.complete(results)).unwrap();
+
         assert_eq!((first.try_recv(), during_sync.try_recv().is_err()), (Ok(Ok(())), true));
         write_group(&mut writer);
         assert_eq!(during_sync.try_recv(), Ok(Ok(())));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_simulated_writer_paces_its_groups_and_meets_locked_partitions() {
+    async fn a_simulated_writer_paces_its_groups() {
         let (partitions, mut writer) = leaders(&SimDisk::new(), 1);
-        writer.waits = Waits::Simulated { stop: StopSignal::never(), lock_attempts: 0 };
+        writer.waits = Waits::Simulated { stop: StopSignal::never() };
         writer.pace = GroupPace::new(1);
-        let busy = Arc::clone(&writer.busy);
+
         let started = Instant::now();
-        let mut had_result = Vec::new();
-        let resume = async {
-            while let Some(mut partition) = busy.next_in_task(&StopSignal::never()).await {
-                had_result.push(partition.1.get_mut().is_some());
-                partition.resume();
-            }
-        };
+
         let produce_all = async {
             for _ in 0..70 {
                 assert_eq!(produce(&partitions[0], 100).await, Ok(Ok(())));
             }
         };
         tokio::select! {
-            _ = join(writer.run(), resume) => panic!("the workers have stopped"),
+            () = writer.run() => panic!("the workers have stopped"),
             done = timeout(Duration::from_secs(1), produce_all) => done.unwrap(),
         }
         assert!(started.elapsed() > Duration::from_millis(400));
-        assert!(had_result.contains(&true) && had_result.contains(&false), "{had_result:?}");
     }
 
     #[test]
@@ -275,13 +221,13 @@ mod tests {
         let (partitions, mut writer) = leaders(&disk, 1);
         drop(produce(&partitions[0], 100));
         write_group(&mut writer);
-        disk.fail_after(2, Fault::Broken);
+        disk.fail_after(1, Fault::Broken);
         // The second group must not use the failed file.
         for _ in 0..2 {
             let mut ack = produce(&partitions[0], 100);
             write_group(&mut writer);
             assert!(ack.try_recv().is_err());
-            partitions[0].services.syncs.flushes.pop().unwrap().flush();
+            partitions[0].disk().flushes.pop().unwrap().flush();
             assert_eq!(ack.try_recv(), Ok(Ok(())));
         }
     }

@@ -18,7 +18,10 @@ use uuid::Uuid;
 
 use crate::{
     disk_space::{DiskSpace, disks::Disks},
-    partition::{Partition, sync_queues::SyncQueue},
+    partition::{
+        Partition,
+        disk_queues::{DiskQueues, STALL_CHECKS},
+    },
 };
 
 /// The maximum size of a journal. It also takes at most 1/64 of its disk.
@@ -36,6 +39,11 @@ const CHECKPOINT_PERCENT: usize = 40;
 /// A checkpoint pauses after each log until this much is used.
 const HURRY_PERCENT: usize = 80;
 
+/// A checkpoint with less time for each log hurries from the start, with this many threads. A full
+/// journal would cost far more syncs.
+const STEP_MIN: Duration = Duration::from_millis(5);
+const HURRY_THREADS: usize = 8;
+
 /// The longest time between two syncs of a checkpoint, and for all of them.
 const STEP_MAX: Duration = Duration::from_millis(25);
 const SPREAD_MAX: Duration = Duration::from_secs(10);
@@ -50,8 +58,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(super) struct DirectoryJournal {
     pub(super) journal: Arc<Journal>,
-    /// The partitions that wait for the next group.
-    pub(super) queue: Arc<SyncQueue<Arc<Partition>>>,
+    pub(super) disk: Arc<DiskQueues<Arc<Partition>>>,
     /// The number of recently written partitions at which groups are paced.
     pub(super) paced_partitions: usize,
     file_needed: Notify,
@@ -59,7 +66,7 @@ pub(super) struct DirectoryJournal {
 }
 
 impl DirectoryJournal {
-    pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>) -> Arc<Self> {
+    pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>, unwritten_bytes_max: usize) -> Arc<Self> {
         let (bytes_max, paced_partitions) = if blocking::has_threads() {
             let share = DiskSpace::read(data_dir).map_or(BYTES_MAX, |disk| disk.total_bytes / 64);
             (usize::try_from(share.min(BYTES_MAX)).unwrap_or_default(), PACED_PARTITIONS)
@@ -69,14 +76,23 @@ impl DirectoryJournal {
         let (high, low) = Uuid::new_v4().as_u64_pair();
         Arc::new(Self {
             journal: Arc::new(Journal::new(data_dir, disk, JournalOptions::within(bytes_max), high ^ low)),
-            queue: Arc::default(),
+            // A sample of the free space misses these bytes, so they must fit into the reserve.
+            disk: Arc::new(DiskQueues::new(unwritten_bytes_max.min(bytes_max / 4))),
             paced_partitions,
             file_needed: Notify::new(),
             checkpoint_needed: Notify::new(),
         })
     }
 
-    pub(super) fn start_maintenance(self: &Arc<Self>, tasks: &Tasks, disks: &Arc<Disks>) {
+    pub(super) fn start_maintenance(
+        self: &Arc<Self>,
+        tasks: &Tasks,
+        disks: &Arc<Disks>,
+        stall_timeout: Duration,
+    ) {
+        tasks.spawn(TaskKind::Background, "disk.progress", |stop| {
+            Arc::clone(self).detect_stalls(stall_timeout, stop)
+        });
         tasks.spawn(TaskKind::Background, "journal.files", |stop| {
             Arc::clone(self).grow(Arc::clone(disks), stop)
         });
@@ -90,6 +106,20 @@ impl DirectoryJournal {
         }
         if self.journal.used_percent() >= CHECKPOINT_PERCENT {
             self.checkpoint_needed.notify_one();
+        }
+    }
+
+    async fn detect_stalls(self: Arc<Self>, timeout: Duration, stop: StopSignal) {
+        while stop.or(sleep(timeout / STALL_CHECKS)).await.is_some() {
+            let path = self.journal.data_dir().display();
+            match self.disk.check_progress() {
+                Some(true) => tracing::error!(
+                    event = "data_dir.hangs", %path,
+                    "a write has waited for more than {timeout:?}; in-sync replicas take over where they can",
+                ),
+                Some(false) => tracing::info!(event = "data_dir.responds", %path, "the disk responds again"),
+                None => {}
+            }
         }
     }
 
@@ -133,7 +163,7 @@ impl DirectoryJournal {
         let Some(mut checkpoint) = self.journal.start_checkpoint() else { return false };
         let logs = u32::try_from(checkpoint.log_count()).unwrap_or(u32::MAX);
         let step = (spread / logs.max(1)).min(STEP_MAX);
-        let mut has_more = true;
+        let mut has_more = step >= STEP_MIN;
         let mut due = Instant::now();
         while has_more && self.journal.used_percent() < HURRY_PERCENT {
             due = (due + step).max(Instant::now());
@@ -142,7 +172,11 @@ impl DirectoryJournal {
             }
             (has_more, checkpoint) = blocking::run(move || (checkpoint.step(), checkpoint)).await;
         }
-        let result = blocking::run(move || checkpoint.finish()).await;
+        let result = blocking::run(move || {
+            blocking::map_in_parallel(&[(); HURRY_THREADS], HURRY_THREADS, |()| while checkpoint.step() {});
+            checkpoint.finish()
+        })
+        .await;
         result.inspect_err(|error| tracing::warn!(event = "journal.no_checkpoint", "{error}")).is_ok()
     }
 }

@@ -25,7 +25,7 @@ impl LogStartChange<'_> {
             job => job.map(|_| false),
         };
         if matches!(moved, Ok(true))
-            && let Ok(Running { log, .. }) = partition.lock().running()
+            && let Ok(Running { log, .. }) = partition.lock_with_log().running()
             && log.log_start() == log.log_end()
         {
             moved = log.retire_last_segment().map(|()| true);
@@ -36,15 +36,22 @@ impl LogStartChange<'_> {
         }
         let mut deleted = 0;
         for _ in 0..PASSES_MAX {
-            let mut state = partition.lock();
+            let mut state = partition.lock_with_log();
             let Running { log, .. } = state.running()?;
-            match moved.and_then(|moved| Ok((moved, log.delete_obsolete_segments(SEGMENTS_PER_PASS)?))) {
+            match moved.and_then(|moved| Ok((moved, log.queue_obsolete_segments(SEGMENTS_PER_PASS)?))) {
                 Ok((moved, segments)) => {
                     if moved {
                         partition.handle_log_change(&mut state);
                         partition.wake_readers();
                     }
                     deleted += segments;
+                    if segments > 0 {
+                        let deletion = state.running()?.log.start_write();
+                        drop(state);
+                        deletion
+                            .run()
+                            .inspect_err(|error| partition.storage_failed(&mut partition.lock(), error))?;
+                    }
                     if segments < SEGMENTS_PER_PASS {
                         break;
                     }

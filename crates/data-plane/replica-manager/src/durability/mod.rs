@@ -6,11 +6,10 @@
 //! - [`journal_writer`] syncs the small appends of a disk together, at the [`group_pace`].
 //! - [`journals`] creates and frees the files of the journals.
 //! - [`log_start`] stores a new start of a log.
-//! - [`clean_mark`] removes the mark of a clean shutdown before the first append.
+//! - [`write_behind`] writes appended batches to their segments.
 //! - [`high_watermarks`] stores the high watermarks of all partitions.
 
 pub(crate) mod checkpoint;
-pub(crate) mod clean_mark;
 pub(crate) mod flush;
 mod group_pace;
 pub(crate) mod high_watermarks;
@@ -20,3 +19,4 @@ mod journals;
 pub(crate) mod log_start;
 mod waits;
 pub(crate) mod workers;
+pub(crate) mod write_behind;

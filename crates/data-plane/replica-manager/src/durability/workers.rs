@@ -3,22 +3,21 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use runtime::Tasks;
+use runtime::{Tasks, memory::MemoryShare};
 
 use super::{
-    checkpoint::Checkpoint,
-    flush::Flush,
-    journal_writer::{BusyPartition, JournalWriter},
-    journals::DirectoryJournal,
-    waits,
+    checkpoint::Checkpoint, flush::Flush, journal_writer::JournalWriter, journals::DirectoryJournal, waits,
+    write_behind,
 };
 use crate::partition::{Services, sync_queues::SyncQueue};
 
-/// The number of checkpoints that are written in parallel.
+/// The number of segments and of checkpoints that are written in parallel on each disk.
+const WRITE_THREADS: usize = 2;
 const CHECKPOINT_THREADS: usize = 2;
 
-/// The number of threads that wait for locked partitions.
-const BUSY_THREADS: usize = 2;
+/// The maximum number of data directories of a broker. All disks together also have at most this
+/// many threads of each kind, because these come from the 512 that the runtime has.
+pub const DATA_DIRS_MAX: usize = 64;
 
 /// The journals and the sync threads of a broker.
 #[derive(Debug)]
@@ -29,21 +28,34 @@ pub(crate) struct Durability {
 impl Durability {
     /// Starts the threads and tasks. This must precede the opening of logs.
     pub(crate) fn start(tasks: &Tasks, services: &Arc<Services>, data_dirs: &[PathBuf]) -> Self {
-        let syncs = &services.syncs;
-        drain(tasks, "partition.flush", &syncs.flushes, services.settings.flush_threads, Flush::run_next);
-        drain(tasks, "partition.checkpoint", &syncs.checkpoints, CHECKPOINT_THREADS, Checkpoint::run_next);
-        let busy = Arc::default();
-        drain(tasks, "journal.busy", &busy, BUSY_THREADS, BusyPartition::resume);
+        let settings = &services.settings;
+        let unwritten_bytes_max = MemoryShare::LogCache.bytes() / 3 / data_dirs.len().max(1);
+
+        let threads = |wanted: usize| wanted.min(DATA_DIRS_MAX / data_dirs.len().max(1));
         let mut journals = Vec::new();
         for dir in data_dirs {
-            let directory = DirectoryJournal::new(dir, services.files.shared_disk());
-            waits::spawn(tasks, "journal.write", &directory.queue, 1, |waits| {
-                JournalWriter::new(Arc::clone(&directory), Arc::clone(&busy), waits).run()
+            let directory = DirectoryJournal::new(dir, services.files.shared_disk(), unwritten_bytes_max);
+            let disk = &directory.disk;
+            drain(tasks, "partition.flush", &disk.flushes, threads(settings.flush_threads), |it| {
+                it.disk().watch(|| Flush::run_next(it))
             });
-            directory.start_maintenance(tasks, &services.disks);
-            journals.push((Arc::clone(&directory.journal), Arc::clone(&directory.queue)));
+            drain(tasks, "partition.write", &disk.writes, threads(WRITE_THREADS), |it| {
+                it.disk().watch(|| write_behind::write(it))
+            });
+            drain(
+                tasks,
+                "partition.checkpoint",
+                &disk.checkpoints,
+                threads(CHECKPOINT_THREADS),
+                Checkpoint::run_next,
+            );
+            waits::spawn(tasks, "journal.write", &disk.group, 1, |waits| {
+                JournalWriter::new(Arc::clone(&directory), waits).run()
+            });
+            directory.start_maintenance(tasks, &services.disks, settings.session_timeout);
+            journals.push((Arc::clone(&directory.journal), Arc::clone(disk)));
         }
-        syncs.set_journals(journals);
+        services.syncs.set_disks(journals);
         Self { services: Arc::clone(services) }
     }
 

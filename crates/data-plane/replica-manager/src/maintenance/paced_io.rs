@@ -1,5 +1,5 @@
-//! Frees [removed files](commit_log::RemovedFiles) and [writes back](commit_log::WriteBackQueue)
-//! segments with pauses, in which the disk serves the syncs of producers.
+//! Frees [removed files](commit_log::RemovedFiles) with pauses, in which the disk serves the
+//! syncs of producers.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,22 +14,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) fn start(tasks: &Tasks, services: &Services) {
-    start_freeing(tasks, services);
-    let files = Arc::clone(&services.files);
-    tasks.spawn(TaskKind::Background, "partition.write-back", move |stop| async move {
-        // The waiting steps are spread over one interval.
-        let mut steps = 0;
-        while stop.or(sleep(CHECK_INTERVAL / (steps + 1))).await.is_some() {
-            steps = u32::try_from(files.write_back().count()).unwrap_or(0);
-            if steps > 0 {
-                let shared = Arc::clone(&files);
-                blocking::run(move || shared.write_back().write_step()).await;
-            }
-        }
-    });
-}
-
-fn start_freeing(tasks: &Tasks, services: &Services) {
     let files = Arc::clone(&services.files);
     let disks = Arc::clone(&services.disks);
     tasks.spawn(TaskKind::Background, "partition.free-space", move |stop| async move {

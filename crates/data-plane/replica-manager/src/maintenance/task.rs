@@ -10,7 +10,7 @@ use std::{
 use commit_log::LogOptions;
 use replica::{Replica, StoredWatermark};
 use runtime::{StopSignal, TaskHandle, TaskKind, Tasks, blocking};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use crate::{
     Partitions,
@@ -21,7 +21,7 @@ use crate::{
         Partition, PartitionError, Services,
         activity::Sweep,
         name::ReplicaId,
-        state::{LogView, Running},
+        state::{LogView, PartitionState, Running},
     },
 };
 
@@ -47,8 +47,7 @@ const WRITING_ROUNDS: u32 = 3;
 /// How many small segments all logs together may end in one round soon after their predecessors.
 const RAPID_SEGMENTS_PER_ROUND: usize = 128;
 
-/// The maximum number of segment files that are deleted per lock acquisition, so that clients do
-/// not wait long.
+/// The maximum number of segment files that are deleted for one partition in one round.
 const DELETED_FILES_PER_ROUND: usize = 16;
 
 /// A log with no appends for this long releases its memory and closes its file.
@@ -123,7 +122,20 @@ impl MaintenanceTask {
             if retain {
                 self.retention_at = Instant::now() + self.services.settings.retention_check_interval;
             }
-            self = blocking::run(move || self.run_round(retain)).await;
+            let partitions = self.partitions.clone();
+            let mut round = blocking::run(move || self.run_round(retain));
+            self = loop {
+                if let Ok(task) = timeout(INTERVAL, &mut round).await {
+                    break task;
+                }
+                // The round may be waiting for a disk that hangs.
+                let partitions = partitions.clone();
+                blocking::run(move || {
+                    partitions.active().iter().for_each(|it| it.tick(&mut it.lock()));
+                    evict_producers(&partitions);
+                })
+                .await;
+            };
         }
     }
 
@@ -211,10 +223,12 @@ impl MaintenanceTask {
             let is_unchecked = self.unchecked.remove(&id);
             let Some(partition) = self.find(id) else { continue };
             partition.run_periodic(self.tail_bytes(id, count, writers));
-            if let Some(now_ms) = clock_corrected_ms
-                && let Ok(running) = partition.lock().running()
-            {
-                running.log.clock_corrected(now_ms);
+            if let Some(now_ms) = clock_corrected_ms {
+                partition.run_or_defer(&mut partition.lock(), move |_, state| {
+                    if let Ok(running) = state.running() {
+                        running.log.clock_corrected(now_ms);
+                    }
+                });
             }
             if is_unchecked || partition.peek().has_deleted_records() {
                 self.partitions.cleaner().run_retention_passes(&partition);
@@ -233,16 +247,38 @@ impl MaintenanceTask {
 }
 
 impl Partition {
+    /// Runs the periodic work on which producers and the ISR depend. Never waits for a disk.
+    fn tick(self: &Arc<Self>, state: &mut PartitionState) {
+        let now = self.services.now();
+        state.acks.remove_abandoned();
+        self.queue_write(state, true);
+        let queued = state.flush_queued;
+        let Ok(running) = state.running() else { return };
+        let can_flush = !queued && running.log.fence().is_none();
+        running.apply_heartbeats();
+        let Running { log, replica, .. } = running;
+        if let Replica::Leader(leader) = replica {
+            leader.set_in_session(self.services.has_session());
+            let is_cut_off = leader.is_cut_off(now.monotonic_ms);
+            let effects = leader.tick(&LogView(log), now.monotonic_ms);
+            self.apply_effects(state, effects);
+            if is_cut_off {
+                // Clients would otherwise wait for a follower that may never come back.
+                state.acks.fail(&PartitionError::NotLeader);
+                self.wake_readers();
+            }
+        }
+        if can_flush && state.is_sync_due(|| now.monotonic_ms) {
+            self.queue_flush(state);
+        }
+    }
+
     /// Runs the periodic work that does not delete records. `tail_bytes` is the partition's share
     /// of the cache for recent batches.
     pub(crate) fn run_periodic(self: &Arc<Self>, tail_bytes: usize) {
         let now = self.services.now();
         let mut state = self.lock();
-        state.acks.remove_abandoned();
-        if let Ok(Err(error)) = state.running().map(|running| running.log.prepare_index()) {
-            self.storage_failed(&mut state, &error);
-        }
-        let queued = state.flush_queued;
+        self.tick(&mut state);
         let replicas = state.desired.metadata.partition.replicas.len();
         let Ok(running) = state.running() else { return };
         let high_watermark = running.replica.high_watermark();
@@ -257,25 +293,16 @@ impl Partition {
         if self.services.is_short_of_space(running.log.dir()) {
             running.log.expire_deleted_files();
         }
-        if let Err(error) = running.log.remove_deleted_files(now.monotonic_ms, DELETED_FILES_PER_ROUND) {
+        let removal = running.log.plan_file_removal(now.monotonic_ms, DELETED_FILES_PER_ROUND);
+
+        drop(state);
+        if let Some(removal) = removal
+            && let Err(error) = removal.run()
+        {
             tracing::warn!(event = "partition.not_removed", partition = %self.name(), "{error}");
-        }
-        let can_flush = !queued && running.log.fence().is_none();
-        running.apply_heartbeats();
-        let Running { log, replica, .. } = running;
-        if let Replica::Leader(leader) = replica {
-            leader.set_in_session(self.services.has_session());
-            let is_cut_off = leader.is_cut_off(now.monotonic_ms);
-            let effects = leader.tick(&LogView(log), now.monotonic_ms);
-            self.apply_effects(&mut state, effects);
-            if is_cut_off {
-                // Clients would otherwise wait for a follower that may never come back.
-                state.acks.fail(&PartitionError::NotLeader);
-                self.wake_readers();
+            if let Ok(running) = self.lock_with_log().running() {
+                running.log.postpone_removal(removal);
             }
-        }
-        if can_flush && state.is_sync_due(now.monotonic_ms) {
-            self.queue_flush(&mut state);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Producers waiting for their batches to become durable.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use common::Offset;
 use tokio::sync::oneshot;
@@ -18,10 +18,8 @@ pub type PendingAck = oneshot::Receiver<AckResult>;
 /// then.
 #[derive(Debug, Default)]
 pub(crate) struct AckQueue {
-    /// Keyed by the offset that the log or the high watermark must reach. The number distinguishes
-    /// entries with the same offset: a batch that is sent twice waits twice.
-    entries: [BTreeMap<(Offset, u64), oneshot::Sender<AckResult>>; 2],
-    next: u64,
+    /// Sorted by the offset that the log or the high watermark must reach.
+    entries: [VecDeque<(Offset, oneshot::Sender<AckResult>)>; 2],
 }
 
 /// The position that an entry waits for.
@@ -37,20 +35,19 @@ impl AckQueue {
     /// Adds a producer that waits until everything below `end` is durable.
     pub(crate) fn add(&mut self, condition: AckCondition, end: Offset) -> PendingAck {
         let (sender, receiver) = oneshot::channel();
-        self.next += 1;
-        let number = self.next;
-        self.of(condition).insert((end, number), sender);
+        let queue = self.of(condition);
+        // Only a retry does not belong at the end.
+        let index = queue.iter().rposition(|(earlier, _)| *earlier <= end).map_or(0, |it| it + 1);
+        queue.insert(index, (end, sender));
         receiver
     }
 
     /// Completes all entries up to `reached`.
     pub(crate) fn complete(&mut self, condition: AckCondition, reached: Offset) {
         let queue = self.of(condition);
-        while let Some(first) = queue.first_entry()
-            && first.key().0 <= reached
-        {
+        while let Some((_, sender)) = queue.pop_front_if(|(end, _)| *end <= reached) {
             // The producer may have disconnected.
-            let _ = first.remove().send(Ok(()));
+            let _ = sender.send(Ok(()));
         }
     }
 
@@ -64,20 +61,17 @@ impl AckQueue {
     /// Removes the entries of producers that stopped waiting.
     pub(crate) fn remove_abandoned(&mut self) {
         for queue in &mut self.entries {
-            queue.retain(|_, sender| !sender.is_closed());
-            if queue.is_empty() {
-                // An emptied map keeps its last node.
-                queue.clear();
-            }
+            queue.retain(|(_, sender)| !sender.is_closed());
+            queue.shrink_to(2 * queue.len());
         }
     }
 
     /// Returns the number of entries.
     pub(crate) fn len(&self) -> usize {
-        self.entries.iter().map(BTreeMap::len).sum()
+        self.entries.iter().map(VecDeque::len).sum()
     }
 
-    fn of(&mut self, condition: AckCondition) -> &mut BTreeMap<(Offset, u64), oneshot::Sender<AckResult>> {
+    fn of(&mut self, condition: AckCondition) -> &mut VecDeque<(Offset, oneshot::Sender<AckResult>)> {
         let [local_log, high_watermark] = &mut self.entries;
         match condition {
             AckCondition::LocalLog => local_log,

@@ -117,11 +117,12 @@ impl PartitionState {
         let running = match &self.stage {
             Stage::Running(running) => running,
             Stage::Opening => return self.data_dir_failure.is_some(),
-            Stage::Failed(_) | Stage::Removed => return true,
+            Stage::Failed(_) | Stage::CheckedOut(_) | Stage::Removed => return true,
         };
         let log = &running.log;
         let has_fault = self.needs_recovery() || !log.missing().is_empty();
         let is_waiting = self.acks.len() > 0
+            || log.has_unwritten()
             || log.durable().offset().min(running.replica.high_watermark()) < log.log_end()
             || matches!(&running.replica, Replica::Leader(leader) if leader.needs_tick(&LogView(log)))
             || log.oldest_transaction().is_some();

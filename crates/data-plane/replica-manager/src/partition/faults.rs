@@ -6,7 +6,7 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use commit_log::{Damage, LogError};
@@ -15,7 +15,7 @@ use replica::IsrProposal;
 
 use super::{
     Partition, PartitionError, Services,
-    state::{DesiredState, OpenFailure, PartitionState, Stage},
+    state::{DesiredState, OpenFailure, PartitionState, Running, Stage},
 };
 
 const REASON: &str =
@@ -55,12 +55,12 @@ impl Partition {
 
     /// Returns the data directory of the log if the log has a disk error. Does not wait for a disk.
     pub(crate) fn refused_data_dir(&self) -> Option<PathBuf> {
-        let state = self.try_lock()?;
+        let state = self.peek();
         state.storage_error()?;
         let dir = match &state.stage {
             Stage::Running(running) => running.log.dir(),
             Stage::Failed(failure) => failure.dir.as_deref()?,
-            Stage::Opening | Stage::Removed => return None,
+            Stage::CheckedOut(_) | Stage::Opening | Stage::Removed => return None,
         };
         dir.parent().map(Path::to_owned)
     }
@@ -68,9 +68,18 @@ impl Partition {
     /// Handles damage found by a read. The range is checked again, and if the damage is confirmed,
     /// its records are marked as missing and fetched from another replica. Blocks.
     pub(crate) fn report_damage(self: &Arc<Self>, damage: &Damage) {
-        let mut state = self.lock();
-        let Ok(running) = state.running() else { return };
-        match running.log.confirm_damage(damage) {
+        let mut state = self.lock_with_log();
+        let Ok(Running { log, .. }) = state.running() else { return };
+        let is_known =
+            log.missing().iter().any(|it| it.start <= damage.range.start && damage.range.end <= it.end);
+        if is_known || log.fence().is_some() {
+            return;
+        }
+        let Ok(confirmed) = self.check_out(state, |running| running.log.confirm_damage(damage)) else {
+            return;
+        };
+        match confirmed {
+            Err(LogError::Fenced(_)) => {}
             Ok(found) if found.is_empty() => {}
             Ok(found) => {
                 tracing::error!(
@@ -80,7 +89,7 @@ impl Partition {
                 self.services.integrity.damages.inc_by(found.len() as u64);
                 self.services.repairs.add(self);
             }
-            Err(error) => self.storage_failed(&mut state, &error),
+            Err(error) => self.storage_failed(&mut self.lock(), &error),
         }
     }
 
@@ -93,28 +102,28 @@ impl Partition {
             return;
         };
         // The partition serves requests while the segment is read.
-        let rebuilt = job.run();
-        let mut state = self.lock();
-        let Ok(running) = state.running() else { return };
-        match rebuilt.and_then(|rebuilt| running.log.install_index(rebuilt)) {
-            Err(error @ LogError::Fenced(_)) => self.storage_failed(&mut state, &error),
+        let installed = job.run().and_then(|rebuilt| {
+            let mut state = self.lock_with_log();
+            if state.running().is_ok_and(|running| running.log.fence().is_some()) {
+                return Ok(false);
+            }
+            self.check_out(state, |running| running.log.install_index(rebuilt)).unwrap_or(Ok(false))
+        });
+        match installed {
+            Ok(_) | Err(LogError::Fenced(_)) => {}
             Err(error) => {
                 tracing::warn!(
                     event = "partition.index", partition = %self.name(),
                     "cannot rebuild the index: {error}",
                 );
             }
-            Ok(_) => {}
         }
     }
 
     /// Closes the partition until a restart, because the log and the role in memory may be
     /// inconsistent. The process keeps running. Otherwise, a request that causes the panic would
     /// crash every broker that leads the partition.
-    pub(crate) fn close_after_panic<'a>(
-        &self,
-        mut state: MutexGuard<'a, PartitionState>,
-    ) -> MutexGuard<'a, PartitionState> {
+    pub(crate) fn close_after_panic(&self, state: &mut PartitionState) {
         tracing::error!(event = "partition.closed_by_panic", partition = %self.name(), "{REASON}");
         if !matches!(state.stage, Stage::Removed) {
             let inconsistent =
@@ -127,7 +136,6 @@ impl Partition {
         acks.fail(&PartitionError::Storage(REASON.to_owned()));
         self.services.role_changes.notify(self);
         self.wake_readers();
-        state
     }
 }
 
@@ -139,8 +147,10 @@ impl PartitionState {
                 self.storage_error().is_some()
                     || running.log.fence().is_some()
                     || running.log.has_old_copy()
+                    || running.lacks_copied
                     || !running.completeness.is_settled()
             }
+            Stage::CheckedOut(_) => self.storage_error().is_some(),
             Stage::Opening => self.data_dir_failure.is_some(),
             Stage::Failed(_) => true,
             Stage::Removed => false,
@@ -152,6 +162,9 @@ impl PartitionState {
         match &self.stage {
             Stage::Failed(failure) => Some(&failure.reason),
             Stage::Running(running) => running.disk_error.as_deref().or(self.data_dir_failure.as_deref()),
+            Stage::CheckedOut(checkout) => {
+                checkout.disk_error.as_deref().or(self.data_dir_failure.as_deref())
+            }
             Stage::Opening | Stage::Removed => None,
         }
     }

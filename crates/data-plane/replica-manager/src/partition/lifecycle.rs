@@ -13,7 +13,7 @@ use replica::PartitionMetadata;
 
 use super::{
     Partition, PartitionError,
-    state::{DesiredState, Stage},
+    state::{DesiredState, Running, Stage},
 };
 
 impl Partition {
@@ -26,6 +26,9 @@ impl Partition {
         let metadata = PartitionMetadata { partition: current.clone(), online: BTreeMap::new() };
         let Some(opening) = self.try_opening() else { return false };
         let mut state = self.lock();
+        if state.is_checked_out() {
+            return false;
+        }
         let is_replaceable = metadata.may_reset(me, state.fetched_in)
             || current.replicas.len() == 1 && state.is_copied_completely();
         if is_replaceable {
@@ -50,7 +53,7 @@ impl Partition {
         move_files: impl FnOnce(&Path) -> (PathBuf, io::Result<()>),
     ) -> io::Result<()> {
         let opening = self.opening();
-        let mut state = self.lock();
+        let mut state = self.lock_with_log();
         let stored = state.running().ok().filter(|it| it.log.fence().is_none()).and_then(|it| it.to_stored());
         let stored = stored.ok_or_else(|| io::Error::other("its log is not open, or accepts no records"))?;
         let Stage::Running(running) = std::mem::replace(&mut state.stage, Stage::Opening) else {
@@ -70,14 +73,14 @@ impl Partition {
         result
     }
 
-    /// If the log lacks the most recently copied records, empties it so that it starts after them.
-    /// They remain readable in object storage. Call this before the replica becomes the leader.
+    /// Whether the log lacks the most recently copied records. The replica then leads only after
+    /// [`continue_after_copied`](Self::continue_after_copied).
     ///
     /// After an unclean election, or with an empty disk, new records would otherwise get offsets
     /// that the object store already contains.
-    pub(crate) fn continue_after_copied(&self, desired: &DesiredState, log: &mut Log) {
+    pub(super) fn lacks_copied(&self, desired: &DesiredState, log: &Log) -> bool {
         let tier = desired.tier();
-        let Some(pointer) = tier.pointer else { return };
+        let Some(pointer) = tier.pointer else { return false };
         if pointer.has_objects() && self.services.tier.reader().is_none() {
             tracing::error!(
                 event = "tier.no_storage", partition = %self.name(),
@@ -86,28 +89,28 @@ impl Partition {
             );
         }
         if log.fence().is_some() || log.log_end() >= pointer.end && !is_replaced(log, &pointer) {
-            return;
+            return false;
         }
         // The copies of a disabled tier are about to be deleted, and records of a later leader
         // epoch were never copied.
         let has_others = tier.is_disabled || log.latest_epoch() > Some(pointer.end_epoch);
-        if pointer.has_objects() && has_others {
-            return;
-        }
+        !(pointer.has_objects() && has_others)
+    }
+
+    /// Empties the log of an elected replica that lacks copied records, so that it starts after
+    /// them. They remain readable in object storage. Blocks.
+    pub(crate) fn continue_after_copied(self: &Arc<Self>) {
+        let mut state = self.lock();
+        let Some(pointer) = state.desired.tier().pointer else { return };
+        let Ok(Running { log, lacks_copied: true, .. }) = state.running() else { return };
         tracing::warn!(
             event = "tier.log_replaced", partition = %self.name(), log_end = %log.log_end(),
             copied_end = %pointer.end,
             "the new leader's log is missing records that are in object storage; the log now \
              starts after them",
         );
-        if let Err(error) = log.reset(pointer.end) {
-            // The log is now fenced and will be reopened later.
-            tracing::error!(
-                event = "partition.storage_failed", partition = %self.name(),
-                "the log accepts no more records: {error}",
-            );
-        }
-        self.clean_mark.update(log);
+        // After an error, the log is fenced and will be reopened later.
+        let _ = self.check_out(state, |running| running.log.reset(pointer.end));
     }
 }
 

@@ -77,7 +77,15 @@ impl PartitionTable {
         topic: TopicRef<'_>,
         index: i32,
     ) -> Result<Arc<Partition>, ErrorCode> {
-        self.leader_partition_until(topic, index, Instant::now() + ROLE_WAIT).await
+        match self.services().has_session().then(|| self.serving(topic, index)).flatten() {
+            Some(partition) => Ok(partition),
+            // Boxed, so that this rare case does not enlarge the future of each request.
+            None => Box::pin(self.leader_partition_until(topic, index, Instant::now() + ROLE_WAIT)).await,
+        }
+    }
+
+    fn serving(&self, topic: TopicRef<'_>, index: i32) -> Option<Arc<Partition>> {
+        self.requested(topic, index).ok().filter(|partition| partition.serving_epoch().is_some())
     }
 
     /// Like [`Self::leader_partition`], but with a deadline, which all partitions of a request
@@ -92,9 +100,7 @@ impl PartitionTable {
             // Boxed, so that this rare case does not enlarge the future of each request.
             Box::pin(self.services().session.pause_gate.pass()).await;
         }
-        if let Ok(partition) = self.requested(topic, index)
-            && partition.leader_epoch().is_some_and(|(_, leads)| leads)
-        {
+        if let Some(partition) = self.serving(topic, index) {
             return Ok(partition);
         }
         let broker_id = self.services().config().broker_id().0;
@@ -103,9 +109,7 @@ impl PartitionTable {
             let found = self.requested(topic, index);
             match (hint, &found) {
                 (Some(hint), Ok(partition)) => {
-                    let leads = partition
-                        .leader_epoch()
-                        .is_some_and(|(epoch, leads)| leads && epoch.0 >= hint.leader_epoch);
+                    let leads = partition.serving_epoch().is_some_and(|epoch| epoch.0 >= hint.leader_epoch);
                     leads.then_some(found)
                 }
                 (Some(_), Err(code)) if *code == ErrorCode::NOT_LEADER_OR_FOLLOWER => None,

@@ -10,9 +10,11 @@
 
 pub(crate) mod acks;
 pub(crate) mod activity;
+mod checkout;
 pub(crate) mod confirmations;
 pub(crate) mod decompression;
 mod deletion_facts;
+pub(crate) mod disk_queues;
 pub(crate) mod error;
 pub(crate) mod error_codes;
 mod faults;
@@ -40,6 +42,7 @@ pub(crate) mod table;
 pub(crate) mod throttle;
 pub(crate) mod tier_access;
 pub(crate) mod watchers;
+mod write_times;
 
 pub use acks::{AckResult, PendingAck};
 pub use error::PartitionError;

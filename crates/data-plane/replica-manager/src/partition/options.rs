@@ -4,8 +4,7 @@ use commit_log::{FlushPolicy, LogOptions, RetentionOptions};
 use record_batch::{self, BatchRules, RecordCheck, buffer_bytes_max};
 use settings::topic_config::{self, TimestampType, TopicConfig};
 
-/// The maximum number of segments deleted per lock acquisition. Appends are blocked during the
-/// deletion.
+/// The maximum number of segments deleted at a time. Later writes of the log wait for that.
 pub(crate) const SEGMENTS_PER_PASS: usize = 2;
 
 /// The maximum decompressed size of a batch whose records are checked or converted, as a multiple

@@ -2,7 +2,10 @@
 
 use std::{
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, TryLockError,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use commit_log::{Log, LogError, LogFiles};
@@ -16,10 +19,11 @@ use tokio::{sync::Notify, time::Instant};
 use super::{
     PartitionError, PartitionName, Services,
     acks::{AckCondition, AckQueue},
+    disk_queues::{DiskQueues, Patience},
     options::log_options,
     producer_memory::ProducerMemory,
     required_work::RequiredWork,
-    state::{CleanMark, DesiredState, LogView, OpenFailure, PartitionState, Running, Stage},
+    state::{DesiredState, LogView, OpenFailure, PartitionState, Running, Stage, StateGuard},
     watchers::{ChangedPartitions, EventMark, Watch, Watchers},
 };
 
@@ -34,7 +38,8 @@ pub struct Partition {
     pub(crate) services: Arc<Services>,
     state: Mutex<PartitionState>,
     pub(crate) work: RequiredWork,
-    pub(crate) clean_mark: CleanMark,
+    /// The index of the log's disk.
+    disk: AtomicUsize,
     /// Held while the log is opened, so that its files are not deleted meanwhile.
     opening: Mutex<()>,
     /// The latest time at which this leader provably had no successor. Held during a check.
@@ -64,6 +69,7 @@ impl Partition {
             acks: AckQueue::default(),
             flush_queued: false,
             checkpoint_queued: false,
+            write_queued: false,
             is_active: false,
             idle: None,
             files: LogFiles::Unknown,
@@ -77,7 +83,7 @@ impl Partition {
             services,
             state: Mutex::new(state),
             work,
-            clean_mark: CleanMark::default(),
+            disk: AtomicUsize::new(0),
             opening: Mutex::new(()),
             leadership_proof: tokio::sync::Mutex::default(),
             committed: Watchers::default(),
@@ -92,6 +98,16 @@ impl Partition {
 
     pub fn services(&self) -> &Arc<Services> {
         &self.services
+    }
+
+    pub(crate) fn disk(&self) -> &Arc<DiskQueues<Arc<Self>>> {
+        self.services.syncs.disk(self.disk.load(Ordering::Relaxed))
+    }
+
+    /// Waits while too many batches in memory wait for the disk of this replica. If the disk makes
+    /// no progress for a session timeout, the wait ends and appends fail.
+    pub async fn wait_for_disk(&self) {
+        self.disk().wait_for_room(Patience::Producer).await;
     }
 
     /// Adds `token` to `changed` at each [`PartitionEvent::Appended`].
@@ -118,7 +134,7 @@ impl Partition {
     /// Blocks. After a crash, the log is scanned from its recovery point.
     pub(crate) fn open(self: &Arc<Self>, dir: &Path, stored: StoredReplica) {
         let opening = self.opening();
-        if matches!(self.lock().stage, Stage::Running(_) | Stage::Removed) {
+        if matches!(self.lock().stage, Stage::Running(_) | Stage::Removed | Stage::CheckedOut(_)) {
             return;
         }
         let options = log_options(&self.lock().desired.config, TAIL_BYTES);
@@ -161,6 +177,7 @@ impl Partition {
         }
         drop(state);
         drop(opening);
+        self.continue_after_copied();
         self.services.role_changes.notify(self);
         self.wake_readers();
     }
@@ -173,7 +190,7 @@ impl Partition {
         let me = self.services.settings.broker_id;
         log.set_restored_in(metadata.partition.restored_in);
         let mut completeness = Completeness::at_open(me, &settings, &metadata, stored, &LogView(&log));
-        let metadata = completeness.on_metadata(&settings, metadata, &LogView(&log), now.monotonic_ms);
+        let mut metadata = completeness.on_metadata(&settings, metadata, &LogView(&log), now.monotonic_ms);
         if completeness.proposal(&settings, &state.desired.metadata, state.fetched_in).is_some() {
             tracing::error!(
                 event = "partition.older_copy", partition = %self.name, log_end = %log.log_end(),
@@ -182,15 +199,15 @@ impl Partition {
             );
             self.services.isr_proposals.add(self);
         }
-        if metadata.partition.leader == Some(me) {
-            self.continue_after_copied(&state.desired, &mut log);
-        }
+        let lacks_copied = metadata.partition.leader == Some(me) && self.lacks_copied(&state.desired, &log);
+        metadata.partition.leader.take_if(|_| lacks_copied);
         // Only committed records are compacted, and the stored high watermark can be older.
         let high_watermark = stored.high_watermark.offset_in(&LogView(&log)).max(log.highest_compacted());
         let (replica, effects) =
             Replica::new(me, settings, metadata, &LogView(&log), high_watermark, now.monotonic_ms);
         let is_damaged = !log.missing().is_empty();
-        self.clean_mark.update(&log);
+        self.disk.store(self.services.syncs.index_of(log.dir()).unwrap_or(0), Ordering::Relaxed);
+        log.count_unwritten_in(Arc::clone(&self.disk().unwritten_bytes));
         let running = Running {
             log,
             replica,
@@ -199,6 +216,7 @@ impl Partition {
             in_role_since_ms: now.monotonic_ms,
             completeness,
             has_served_consumers: false,
+            lacks_copied,
             follower_sessions: Vec::new(),
         };
         state.stage = Stage::Running(Box::new(running));
@@ -254,6 +272,13 @@ impl Partition {
         self.work.set(&desired.config);
         state.desired = desired.clone();
         self.services.activity.list_if_compacted_or_tiered(self.name.id(), &state.desired);
+        if let Stage::CheckedOut(checkout) = &mut state.stage
+            && checkout.role.is_some_and(|(epoch, _)| epoch < desired.metadata.partition.leader_epoch)
+        {
+            (checkout.role, checkout.followed_leader, checkout.proposal) = (None, None, None);
+            state.acks.fail(&PartitionError::NotLeader);
+            return RoleChange::SteppedDown;
+        }
         let Ok(running) = state.running() else { return RoleChange::None };
         let mut options = log_options(&desired.config, running.log.options().tail_bytes);
         options.small_segments_max = running.log.options().small_segments_max;
@@ -268,9 +293,9 @@ impl Partition {
             &LogView(&running.log),
             now.monotonic_ms,
         );
-        if running.replica.is_elected_by(me, &desired.metadata) {
-            self.continue_after_copied(&desired, &mut running.log);
-        }
+        running.lacks_copied =
+            running.replica.is_elected_by(me, &desired.metadata) && self.lacks_copied(&desired, &running.log);
+        desired.metadata.partition.leader.take_if(|_| running.lacks_copied);
         let view = LogView(&running.log);
         let (change, effects) =
             running.replica.update(me, settings, desired.metadata, &view, now.monotonic_ms);
@@ -307,20 +332,24 @@ impl Partition {
     /// afterwards.
     pub(crate) fn close_removed(self: &Arc<Self>) -> Option<StoredReplica> {
         let _opening = self.opening();
-        let mut state = self.lock();
+        let mut state = self.lock_with_log();
         let stored = state.running().ok().and_then(|running| running.to_stored());
-        self.remove_log(state);
+        if let Stage::Running(mut running) = self.remove_log(state) {
+            // The topic can be restored, so its files must be complete.
+            running.log.cancel_jobs();
+        }
         stored
     }
 
     /// Closes the log permanently. The caller holds [`opening`](Self::opening).
-    pub(crate) fn remove_log(self: &Arc<Self>, mut state: MutexGuard<'_, PartitionState>) {
-        state.stage = Stage::Removed;
+    pub(crate) fn remove_log(self: &Arc<Self>, mut state: StateGuard<'_>) -> Stage {
+        let stage = std::mem::replace(&mut state.stage, Stage::Removed);
         state.acks.fail(&PartitionError::Unknown);
         drop(state);
         self.services.role_changes.add(self);
         self.services.role_changes.notify(self);
         self.wake_readers();
+        stage
     }
 
     /// Syncs the log and marks it as cleanly closed, so that the next start need not scan it.
@@ -332,7 +361,7 @@ impl Partition {
 
     /// Stops serving requests, and returns the log if it is open.
     pub(crate) fn take_log(self: &Arc<Self>) -> Option<Box<Running>> {
-        let mut state = self.lock();
+        let mut state = self.lock_with_log();
         let stage = std::mem::replace(&mut state.stage, Stage::Opening);
         state.acks.fail(&PartitionError::NotLeader);
         drop(state);
@@ -347,44 +376,68 @@ impl Partition {
     /// Applies the response from the controllers to an [`isr_proposal`](Self::isr_proposal).
     pub fn complete_isr_proposal(self: &Arc<Self>, proposal: &IsrProposal, result: IsrResult) {
         let mut state = self.lock();
-        let now = self.services.now();
-        let Ok(Running { log, replica: Replica::Leader(leader), .. }) = state.running() else { return };
-        let effects = leader.on_isr_result(proposal, result, &LogView(log), now.monotonic_ms);
-        self.apply_effects(&mut state, effects);
+        if let Stage::CheckedOut(checkout) = &mut state.stage
+            && checkout.proposal.take_if(|it| it == proposal).is_none()
+        {
+            return;
+        }
+        let proposal = proposal.clone();
+        self.run_or_defer(&mut state, move |partition, state| {
+            let now_ms = partition.services.monotonic_ms();
+            let Ok(Running { log, replica: Replica::Leader(leader), .. }) = state.running() else { return };
+            let effects = leader.on_isr_result(&proposal, result, &LogView(log), now_ms);
+            partition.apply_effects(state, effects);
+        });
     }
 
     /// Returns the high watermark that this replica knows. `None` if the log is not open.
     pub fn high_watermark(&self) -> Option<Offset> {
-        Some(self.peek().running().ok()?.replica.high_watermark())
+        match &self.peek().stage {
+            Stage::Running(running) => Some(running.replica.high_watermark()),
+            Stage::CheckedOut(checkout) => Some(checkout.high_watermark),
+            _ => None,
+        }
     }
 
     /// Returns the ISR change that this replica proposes and that the controllers have not answered
     /// yet. If the replica has to leave the ISR, that is the ISR without it.
     pub fn isr_proposal(&self) -> Option<IsrProposal> {
-        let state = self.lock();
+        let mut state = self.lock();
         let me = self.services.settings.broker_id;
         let if_full =
             || self.services.disks.withdrawals.proposal(self.name.id(), me, &state.desired.metadata);
         if let Some(leaving) = state.request_to_leave(&self.services).or_else(if_full) {
             return Some(leaving);
         }
-        let Stage::Running(running) = &state.stage else { return None };
-        let Replica::Leader(leader) = &running.replica else { return None };
-        leader.proposal().cloned()
+        match &mut state.stage {
+            Stage::Running(running) => running.replica.as_leader()?.proposal().cloned(),
+            Stage::CheckedOut(checkout) => checkout.proposal.clone(),
+            _ => None,
+        }
     }
 
     /// Returns the latest leader epoch that this broker knows, and whether this broker leads in it.
     pub fn leader_epoch(&self) -> Option<(LeaderEpoch, bool)> {
-        let mut state = self.lock();
-        let running = state.running().ok()?;
-        Some((running.replica.leader_epoch(), matches!(running.replica, Replica::Leader(_))))
+        match &mut self.lock().stage {
+            Stage::Running(running) => {
+                Some((running.replica.leader_epoch(), running.replica.as_leader().is_some()))
+            }
+            Stage::CheckedOut(checkout) => checkout.role,
+            _ => None,
+        }
+    }
+
+    /// Returns the leader epoch if this broker leads, and the log is not checked out.
+    pub(super) fn serving_epoch(&self) -> Option<LeaderEpoch> {
+        Some(self.lock().running().ok()?.replica.as_leader()?.leader_epoch())
     }
 
     /// Returns the leader that the replica follows. `None` if the replica leads, the partition has
     /// no leader, or the log is not open.
     pub fn followed_leader(&self) -> Option<BrokerId> {
-        match self.lock().running() {
-            Ok(Running { replica: Replica::Follower(follower), .. }) => follower.leader(),
+        match &mut self.lock().stage {
+            Stage::Running(running) => running.replica.as_follower()?.leader(),
+            Stage::CheckedOut(checkout) => checkout.followed_leader,
             _ => None,
         }
     }
@@ -394,63 +447,70 @@ impl Partition {
     pub fn is_cut_off(&self) -> bool {
         let now = self.services.now();
         let mut state = self.lock();
+        if let Stage::CheckedOut(checkout) = &state.stage {
+            return checkout.role.is_some_and(|(_, leads)| leads) && !self.services.has_session();
+        }
         let Ok(running) = state.running() else { return false };
         let leads = matches!(running.replica, Replica::Leader(_));
         leads && running.serving_leader(&self.services.session, now).is_err()
     }
 
-    /// Finishes a change to the log: an append, a truncation or a reset.
-    pub(crate) fn finish_change(
-        self: &Arc<Self>,
-        state: &mut PartitionState,
-        result: Result<(), LogError>,
-    ) -> Result<(), PartitionError> {
-        if let Err(error) = result {
-            self.storage_failed(state, &error);
-            return Err(error.into());
-        }
-        self.handle_append(state);
-        Ok(())
-    }
-
-    /// Handles appended records: queues a sync if one is due, updates the role, and wakes
-    /// followers.
+    /// Handles appended records: queues disk work, updates the role, and wakes followers.
     pub(crate) fn handle_append(self: &Arc<Self>, state: &mut PartitionState) {
-        let now_ms = self.services.monotonic_ms();
-        let Ok(running) = state.running() else { return };
-        self.clean_mark.update(&running.log);
-        running.producers.update(&self.services.producers, &running.log);
-        if !state.flush_queued && state.is_sync_due(now_ms) {
-            self.queue_flush(state);
-        }
+        self.queue_disk_work(state);
         self.handle_log_change(state);
         self.appended.wake();
+    }
+
+    /// Queues the sync and the write of appended records, if they are due.
+    pub(crate) fn queue_disk_work(self: &Arc<Self>, state: &mut PartitionState) {
+        let Ok(running) = state.running() else { return };
+        running.producers.update(&self.services.producers, &running.log);
+        if !state.flush_queued && state.is_sync_due(|| self.services.monotonic_ms()) {
+            self.queue_flush(state);
+        }
+        self.queue_write(state, self.disk().is_short_of_memory());
     }
 
     /// Queues a flush: for the journal if it is small, otherwise for the flush threads. The
     /// partition must not be in either queue.
     pub(crate) fn queue_flush(self: &Arc<Self>, state: &mut PartitionState) {
         state.flush_queued = true;
-        let syncs = &self.services.syncs;
-        let journal = state.running().ok().and_then(|running| syncs.of_journal(&running.log));
-        journal.unwrap_or(&syncs.flushes).push(Arc::clone(self));
+        let is_small = state.running().is_ok_and(|running| running.log.journal_for_flush().is_some());
+        let disk = self.disk();
+        let queue = if is_small { &disk.group } else { &disk.flushes };
+        queue.push(Arc::clone(self));
+    }
+
+    /// Queues a write of the segments if one is due. With `is_urgent`, any change makes it due.
+    pub(crate) fn queue_write(self: &Arc<Self>, state: &mut PartitionState, is_urgent: bool) {
+        if !state.write_queued
+            && let Ok(Running { log, .. }) = state.running()
+            && log.fence().is_none()
+            && (is_urgent && log.has_unwritten() || log.write_due())
+        {
+            state.write_queued = true;
+            self.disk().writes.push(Arc::clone(self));
+        }
     }
 
     /// Handles a change to the log's durable end or start offset.
     pub(crate) fn handle_log_change(self: &Arc<Self>, state: &mut PartitionState) {
-        let now_ms = self.services.monotonic_ms();
         let Ok(running) = state.running() else { return };
         running.apply_heartbeats();
-        let Running { log, replica, .. } = running;
+        let Running { log, replica, has_served_consumers, .. } = running;
         let acknowledged = log.acknowledged();
         let effects = match replica {
             Replica::Leader(leader) => {
-                let effects = leader.on_log_change(&LogView(log), now_ms);
+                let effects = leader.on_log_change(&LogView(log), self.services.monotonic_ms());
                 let me = self.services.settings.broker_id;
                 self.services.confirmations.add_if_new(&self.name, &mut state.confirmed, me, acknowledged);
                 effects
             }
             Replica::Follower(_) => {
+                if !*has_served_consumers {
+                    log.release_acknowledged();
+                }
                 self.appended.wake();
                 Effects::default()
             }
@@ -476,6 +536,10 @@ impl Partition {
         }
     }
 
+    pub(crate) fn wake_consumers(&self) {
+        self.committed.wake();
+    }
+
     pub(crate) fn wake_readers(&self) {
         self.committed.wake();
         self.appended.wake();
@@ -495,15 +559,9 @@ impl Partition {
         }
     }
 
-    /// Whether the lock is free.
-    #[cfg(test)]
-    pub(crate) fn state_is_free(&self) -> bool {
-        self.state.try_lock().is_ok()
-    }
-
     /// Locks the state. If a thread panicked while it changed the state, the partition is closed
     /// first.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, PartitionState> {
+    pub(crate) fn lock(&self) -> StateGuard<'_> {
         let mut state = self.peek();
         self.services.activity.activate(self.name.id(), &mut state);
         state
@@ -511,19 +569,14 @@ impl Partition {
 
     /// Locks the state without [activating](crate::partition::activity) the partition. For code
     /// that reads many partitions.
-    pub(crate) fn peek(&self) -> MutexGuard<'_, PartitionState> {
-        self.state.lock().unwrap_or_else(|poisoned| {
+    pub(crate) fn peek(&self) -> StateGuard<'_> {
+        StateGuard::new(self.state.lock().unwrap_or_else(|poisoned| {
             self.state.clear_poison();
-            let mut state = self.close_after_panic(poisoned.into_inner());
+            let mut state = poisoned.into_inner();
+            self.close_after_panic(&mut state);
             self.services.activity.activate(self.name.id(), &mut state);
             state
-        })
-    }
-
-    /// Like [`lock`](Self::lock), but returns `None` if a thread holds the lock or has panicked.
-    /// Threads can hold it while a disk hangs.
-    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, PartitionState>> {
-        self.state.try_lock().ok()
+        }))
     }
 
     fn log_recovery(&self, log: &Log, recovered: &commit_log::RecoveryReport) {

@@ -185,15 +185,20 @@ impl ProducerMemory {
         epoch_start: Offset,
         is_retry: impl FnOnce() -> bool,
     ) -> Result<(), ProducerError> {
-        let Some(active) = self.active.get_mut(&producer.id) else { return Ok(()) };
-        if !matches!(active.charge.owner(), Owner::User(_)) || offset >= active.since.max(epoch_start) {
-            return Ok(());
-        }
+        let must_compare = self.must_compare(producer, offset, epoch_start);
+        let Some(active) = self.active.get_mut(&producer.id).filter(|_| must_compare) else { return Ok(()) };
         active.has_differed = active.has_differed || !is_retry();
         if active.has_differed {
             return Err(ProducerError::SequenceTaken { id: producer.id, sequence: producer.base_sequence });
         }
         Ok(())
+    }
+
+    /// Whether another user may have written the batch at `offset`.
+    pub(crate) fn must_compare(&self, producer: ProducerStamp, offset: Offset, epoch_start: Offset) -> bool {
+        self.active.get(&producer.id).is_some_and(|active| {
+            matches!(active.charge.owner(), Owner::User(_)) && offset < active.since.max(epoch_start)
+        })
     }
 
     /// Charges the producer of a batch to its client, unless it already is.
@@ -389,9 +394,9 @@ mod tests {
             assert!(aborted < 6_000);
         }
         assert_eq!(pools.admit_transaction(&user("alice")), Ok(()));
+        partition.check_out(partition.lock(), |it| it.log.reset(it.log.log_end())).unwrap().unwrap();
         let mut state = partition.lock();
         let Running { log, producers, .. } = state.running().unwrap();
-        log.reset(log.log_end()).unwrap();
         producers.sweep(pools, log, log.log_end(), 0);
         assert_eq!((pools.aborted.used(), pools.admit_transaction(&user("mallory"))), (0, Ok(())));
     }

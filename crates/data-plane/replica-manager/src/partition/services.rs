@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 
 use super::{
     IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
-    decompression::Decompression, now::Now, session::Session, sync_queues::SyncQueues,
+    decompression::Decompression, disk_queues::SyncQueues, now::Now, session::Session,
     tier_access::TierAccess,
 };
 use crate::disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks};
@@ -218,7 +218,8 @@ impl Services {
     }
 
     pub(crate) fn now(&self) -> Now {
-        Now { wall: self.wall_clock.now(), monotonic_ms: self.monotonic_ms() }
+        let monotonic_ms = self.monotonic_ms();
+        Now { wall: self.wall_clock.now_at(monotonic_ms), monotonic_ms }
     }
 
     /// Like [`now`](Self::now), but reads only the monotonic clock.

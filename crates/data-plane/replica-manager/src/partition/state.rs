@@ -1,23 +1,23 @@
-//! The state of a partition, behind one lock. The lock is held only for writes to the page cache,
-//! lookups and counting. Syncs, reads and recovery are planned under the lock and run without it.
+//! The state of a partition, behind one lock. The lock is never held during a call to the disk:
+//! such work is planned under the lock and runs without it.
 
 use std::{
+    ops::{Deref, DerefMut},
     path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, MutexGuard},
 };
 
-use commit_log::{Log, LogFiles};
+use commit_log::{FlushPolicy, Log, LogFiles};
 use common::{BrokerId, BrokerStatus, CollectTree, LeaderEpoch, Offset, PartitionId, Topic};
 use metadata_cache::image::SharedImage;
 use replica::{Completeness, Leader, PartitionMetadata, Replica, ReplicaLog, StoredReplica, StoredWatermark};
+use runtime::blocking::{self, BlockingScope};
 use settings::topic_config::TopicConfig;
 
 use super::{
-    PartitionError, acks::AckQueue, follower_session::FollowerSession, idle_replicas::IdleReplica, now::Now,
-    options::unsynced_records_max, producer_memory::ProducerMemory, session::Session,
+    PartitionError, acks::AckQueue, checkout::Checkout, follower_session::FollowerSession,
+    idle_replicas::IdleReplica, now::Now, options::unsynced_records_max, producer_memory::ProducerMemory,
+    session::Session,
 };
 
 /// The state that the cluster metadata specifies for a replica.
@@ -61,6 +61,8 @@ pub(crate) struct PartitionState {
     pub(crate) flush_queued: bool,
     /// Like `flush_queued`, for the checkpoint threads.
     pub(crate) checkpoint_queued: bool,
+    /// Like `flush_queued`, for the threads that write segments.
+    pub(crate) write_queued: bool,
     /// Whether the next round of [maintenance](crate::partition::activity) visits the partition.
     pub(crate) is_active: bool,
     /// The values for the metrics of the partition while it is not active.
@@ -79,6 +81,32 @@ pub(crate) struct PartitionState {
     pub(crate) confirmed: Vec<(BrokerId, Offset)>,
 }
 
+/// The locked state. Simulated disks refuse the calls of a thread that holds it.
+pub(crate) struct StateGuard<'a> {
+    state: MutexGuard<'a, PartitionState>,
+    _scope: BlockingScope,
+}
+
+impl<'a> StateGuard<'a> {
+    pub(super) fn new(state: MutexGuard<'a, PartitionState>) -> Self {
+        Self { state, _scope: blocking::forbid() }
+    }
+}
+
+impl Deref for StateGuard<'_> {
+    type Target = PartitionState;
+
+    fn deref(&self) -> &PartitionState {
+        &self.state
+    }
+}
+
+impl DerefMut for StateGuard<'_> {
+    fn deref_mut(&mut self) -> &mut PartitionState {
+        &mut self.state
+    }
+}
+
 /// A replica's lifecycle stage.
 #[derive(Debug)]
 pub(crate) enum Stage {
@@ -86,6 +114,8 @@ pub(crate) enum Stage {
     Opening,
     /// The log is open and the replica has a role.
     Running(Box<Running>),
+    /// A thread [works](super::checkout) on the log without the lock.
+    CheckedOut(Box<Checkout>),
     /// The log cannot be opened now. The recovery task tries again.
     Failed(OpenFailure),
     /// The topic was deleted, or the replica moved to another broker.
@@ -105,6 +135,8 @@ pub(crate) struct Running {
     pub(crate) in_role_since_ms: i64,
     /// Whether a consumer has read from this follower since its last checkpoint (KIP-392).
     pub(crate) has_served_consumers: bool,
+    /// Whether the replica is elected, but must first continue after the copied records.
+    pub(crate) lacks_copied: bool,
     /// The session of each follower, and the id of its subscription to this partition.
     pub(crate) follower_sessions: Vec<(Arc<FollowerSession>, u64)>,
 }
@@ -157,11 +189,12 @@ impl Running {
 }
 
 impl PartitionState {
-    /// Whether a sync is due. `now_ms` is a time on the monotonic clock.
-    pub(crate) fn is_sync_due(&mut self, now_ms: i64) -> bool {
+    /// Whether a sync is due. `now_ms` reads the monotonic clock.
+    pub(crate) fn is_sync_due(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
         let Stage::Running(running) = &mut self.stage else { return false };
         let unsynced = running.log.log_end() - running.log.durable().offset();
-        running.log.flush_due(now_ms)
+        let has_timer = matches!(running.log.options().flush, FlushPolicy::Interval { .. });
+        running.log.flush_due(if has_timer { now_ms() } else { 0 })
             || unsynced_records_max(&self.desired.config).is_some_and(|max| unsynced >= max)
     }
 
@@ -175,24 +208,10 @@ impl PartitionState {
     pub(crate) fn running(&mut self) -> Result<&mut Running, PartitionError> {
         match &mut self.stage {
             Stage::Running(running) => Ok(running),
-            Stage::Opening => Err(PartitionError::NotLeader),
+            Stage::Opening | Stage::CheckedOut(_) => Err(PartitionError::NotLeader),
             Stage::Failed(failure) => Err(PartitionError::Storage(failure.reason.clone())),
             Stage::Removed => Err(PartitionError::Unknown),
         }
-    }
-}
-
-/// Whether the log has a clean-shutdown mark. Readable without the partition lock.
-#[derive(Debug, Default)]
-pub(crate) struct CleanMark(AtomicBool);
-
-impl CleanMark {
-    pub(crate) fn update(&self, log: &Log) {
-        self.0.store(log.is_clean(), Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
     }
 }
 

@@ -10,62 +10,12 @@
 use std::{
     collections::VecDeque,
     fmt,
-    path::Path,
-    sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock},
+    sync::{Condvar, Mutex, MutexGuard},
     time::Duration,
 };
 
-use commit_log::{
-    DiskError, Log,
-    journal::{Journal, JournalLink},
-};
 use runtime::{StopSignal, lock::abort_if_poisoned};
 use tokio::sync::Notify;
-
-use crate::directories::read_log_id;
-
-/// A journal, and the partitions that wait for its next group.
-pub(crate) type JournalQueue<T> = (Arc<Journal>, Arc<SyncQueue<T>>);
-
-/// All queues of a broker.
-#[derive(Debug)]
-pub(crate) struct SyncQueues<T> {
-    /// For logs that sync their own files.
-    pub(crate) flushes: Arc<SyncQueue<T>>,
-    pub(crate) checkpoints: Arc<SyncQueue<T>>,
-    journals: OnceLock<Vec<JournalQueue<T>>>,
-}
-
-impl<T> SyncQueues<T> {
-    pub(super) fn new() -> Self {
-        Self { flushes: Arc::default(), checkpoints: Arc::default(), journals: OnceLock::new() }
-    }
-
-    /// Adds the journal of each data directory. This must precede the opening of logs.
-    pub(crate) fn set_journals(&self, journals: Vec<JournalQueue<T>>) {
-        self.journals.get_or_init(|| journals);
-    }
-
-    pub(crate) fn journals(&self) -> impl Iterator<Item = &Arc<Journal>> {
-        self.journals.get().into_iter().flatten().map(|(journal, _)| journal)
-    }
-
-    /// Returns the link for the log in `dir`. `None` if the log has no id. Blocks.
-    pub(crate) fn journal_link(&self, dir: &Path) -> Result<Option<JournalLink>, DiskError> {
-        let Some(journal) = self.journals().find(|journal| dir.parent() == Some(journal.data_dir())) else {
-            return Ok(None);
-        };
-        let failed = |error| DiskError { action: "identify", path: dir.to_owned(), source: Arc::new(error) };
-        let log = read_log_id(dir).map_err(failed)?;
-        Ok(log.map(|log| JournalLink { journal: Arc::clone(journal), log }))
-    }
-
-    /// Returns the queue of the log's journal, if the next flush is small enough for it.
-    pub(crate) fn of_journal(&self, log: &Log) -> Option<&SyncQueue<T>> {
-        let journal = log.journal_for_flush()?;
-        self.journals.get()?.iter().find(|(it, _)| Arc::ptr_eq(it, journal)).map(|(_, queue)| &**queue)
-    }
-}
 
 /// The queue for one kind of work.
 pub(crate) struct SyncQueue<T> {

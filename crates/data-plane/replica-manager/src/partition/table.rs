@@ -182,6 +182,19 @@ impl PartitionTable {
         }
     }
 
+    /// Creates a partition without adding it to the table.
+    pub(crate) fn unlisted(
+        &self,
+        image: &SharedImage,
+        topic: &Topic,
+        config: &Arc<TopicConfig>,
+        partition: PartitionId,
+    ) -> Option<Arc<Partition>> {
+        let desired = DesiredState::of(image, topic, config, partition)?;
+        let name = PartitionName { topic: topic.topic_name.clone(), topic_id: topic.topic_id, partition };
+        Some(Arc::new(Partition::new(name, desired, Arc::clone(&self.shared.services))))
+    }
+
     /// Returns the new partition, or `None` if it is already in the table.
     fn insert(
         &self,
@@ -193,14 +206,12 @@ impl PartitionTable {
         if self.get_by_id(topic.topic_id, partition).is_some() {
             return None;
         }
-        let desired = DesiredState::of(image, topic, config, partition)?;
-        let name = PartitionName { topic: topic.topic_name.clone(), topic_id: topic.topic_id, partition };
+        let partition = self.unlisted(image, topic, config, partition)?;
+        let name = partition.name();
         let mut table = self.write();
         if table.by_id.contains_key(&name.id()) {
             return None;
         }
-        let partition = Arc::new(Partition::new(name, desired, Arc::clone(&self.shared.services)));
-        let name = partition.name();
         table.by_id.insert(name.id(), Arc::clone(&partition));
         table.ids.insert(name.topic.clone(), name.topic_id);
         drop(table);
@@ -294,6 +305,6 @@ mod tests {
 
     #[test]
     fn closing_a_leader_after_a_panic_is_a_change_of_its_role() {
-        assert!(ends_the_wait(|partition| drop(partition.close_after_panic(partition.lock()))));
+        assert!(ends_the_wait(|partition| partition.close_after_panic(&mut partition.lock())));
     }
 }

@@ -77,12 +77,19 @@ impl Reopener {
             return;
         }
         // A checkpoint in progress must not write to the reopened log's files.
-        log.cancel_jobs();
+        let wait_for_jobs = log.cancel_fenced_jobs();
+        let unwritten = log.start_write();
         let dir = log.dir().to_owned();
         let options = log.options().clone();
         let journal = log.journal_link().cloned();
         drop(state);
-        let opened = Log::open_existing(&dir, Arc::clone(&partition.services.files), options, journal);
+        wait_for_jobs();
+        // Followers may have the unwritten batches, so a leader must not lose them.
+        let opened = unwritten
+            .retry()
+            .map_err(Into::into)
+            .and_then(|()| Log::open_existing(&dir, Arc::clone(&partition.services.files), options, journal));
+
         if let Err(reason) =
             opened.map_err(|error| error.to_string()).and_then(|(log, _)| self.replace_log(log))
             && let Ok(running) = partition.lock().running()
@@ -106,7 +113,7 @@ impl Reopener {
     /// acknowledgements.
     fn replace_log(&mut self, log: Log) -> Result<(), String> {
         let partition = &self.partition;
-        let mut state = partition.lock();
+        let mut state = partition.lock_with_log();
         let is_alone = state.desired.metadata.partition.replicas.len() == 1;
         let Ok(running) = state.running() else { return Ok(()) };
         let acknowledged = running.log.required_end();
@@ -124,6 +131,7 @@ impl Reopener {
             "the disk has recovered; the log accepts records again",
         );
 
+        log.count_unwritten_in(Arc::clone(&partition.disk().unwritten_bytes));
         running.log = log;
         running.disk_error = None;
         self.schedule.failures = 0;

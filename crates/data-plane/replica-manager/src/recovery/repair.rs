@@ -21,8 +21,11 @@ pub(crate) struct DamagedRange {
 
 impl DamagedRange {
     /// Returns `None` if the log is intact, or if all of it will be copied again.
-    pub(crate) fn first_of(partition: &Partition) -> Option<Self> {
+    pub(crate) fn first_of(partition: &Arc<Partition>) -> Option<Self> {
         let mut state = partition.lock();
+        if state.is_checked_out() {
+            partition.run_or_defer(&mut state, |partition, _| partition.services.repairs.add(partition));
+        }
         let is_compacted = state.is_compacted();
         let log = &state.running().ok().filter(|it| it.completeness.may_follow())?.log;
         let range = log.missing().first()?.clone();
@@ -49,31 +52,34 @@ impl Replacement {
     /// failed.
     pub(crate) fn install(self, partition: &Arc<Partition>) -> Result<(), PartitionError> {
         let Self { range, records, is_compacted } = self;
-        let mut state = partition.lock();
+        let mut state = partition.lock_with_log();
         let Running { log, completeness, .. } = state.running()?;
         if !completeness.may_repair(&range, log.highest_compacted(), is_compacted) {
             partition.refresh_role(&mut state);
             return Ok(());
         }
-        let job = log.plan_fill(range, records).map_err(|error| match error {
+        if let Some(fence) = log.fence() {
+            return Err(LogError::from(fence.clone()).into());
+        }
+        let planned = partition.check_out(state, |running| running.log.plan_fill(range, records))?;
+        let job = planned.map_err(|error| match error {
             FillError::Log(error) => error.into(),
             error => PartitionError::Storage(error.to_string()),
         })?;
-        drop(state);
+
         let filled = job.run();
         if let Err(LogError::Damaged(_)) = filled {
             // A read stops at the first damaged batch, but the job copies the whole segment.
             job.find_damage()?.iter().for_each(|damage| partition.report_damage(damage));
         }
         let filled = filled?;
-        if partition.lock().running()?.log.install_filled(filled)? {
+        if partition.check_out(partition.lock_with_log(), |running| running.log.install_filled(filled))?? {
             partition.services.integrity.repairs.inc();
             let Range { start, end } = job.range();
             tracing::info!(
                 event = "partition.repaired", partition = %partition.name(), %start, %end,
                 "restored damaged records",
             );
-            partition.wake_readers();
         }
         Ok(())
     }

@@ -138,7 +138,7 @@ impl ScrubbedPiece {
     fn check(partition: &Arc<Partition>, from: Offset, max_bytes: usize) -> Option<Self> {
         let mut scrubbed = None;
         for _ in 0..ATTEMPTS {
-            let plan = partition.lock().running().ok()?.log.plan_scrub(from, max_bytes)?;
+            let plan = partition.lock_with_log().running().ok()?.log.plan_scrub(from, max_bytes)?;
             scrubbed = Some(blocking::at_low_priority(|| plan.run()));
             if scrubbed.as_ref().is_some_and(Result::is_ok) {
                 break;

@@ -1,32 +1,31 @@
 //! Executes the decisions of [`replica::Completeness`] that need the disk or the clock.
-//!
-//! The replica serves no requests until then, so they run under its lock.
 
 use std::sync::Arc;
 
-use replica::{RecoveryStep, Replica};
+use commit_log::LogError;
+use replica::RecoveryStep;
 use runtime::clock;
 use settings::broker_config::UNSURE_REPLICA_WAIT_MS;
 
 use crate::partition::{
     Partition,
-    state::{LogView, PartitionState, Running, Stage},
+    state::{LogView, PartitionState, Running, Stage, StateGuard},
 };
 
 /// A comparison usually ends within this time, so a shorter wait is not reported.
 const USUAL_WAIT_MS: i64 = 1_000;
 
 /// Runs the step that is due. Returns a description if the replica waits for a witness. Blocks.
-pub(crate) fn run_next(partition: &Arc<Partition>, state: &mut PartitionState) -> Option<String> {
+pub(crate) fn run_next(partition: &Arc<Partition>, mut state: StateGuard<'_>) -> Option<String> {
     let services = partition.services();
     let name = partition.name();
-    let PartitionState { stage: Stage::Running(running), desired, fetched_in, .. } = state else {
+    let PartitionState { stage: Stage::Running(running), desired, fetched_in, .. } = &mut *state else {
         return None;
     };
-    let Running { log, replica, completeness, .. } = &mut **running;
+    let Running { log, completeness, .. } = &mut **running;
     let settings = services.replica_settings(&desired.config, &desired.metadata);
     let step = completeness.next_step(&settings, &desired.metadata, *fetched_in, &LogView(log))?;
-    let result = match step {
+    match step {
         RecoveryStep::AwaitWitness { since_ms } => {
             let witnesses: Vec<_> =
                 completeness.witnesses(&desired.metadata).map(|id| id.to_string()).collect();
@@ -43,16 +42,14 @@ pub(crate) fn run_next(partition: &Arc<Partition>, state: &mut PartitionState) -
                 "broker {witnesses} did not return within `unsure.replica.wait.ms`, so this replica leads; \
                  any records that its disk has lost are gone",
             );
-            Ok(())
         }
-        RecoveryStep::DeleteBefore(start) => log.advance_start(start, 0),
+        RecoveryStep::DeleteBefore(_) => {}
         RecoveryStep::CopyAgain => {
             tracing::info!(
                 event = "partition.renewed", partition = %name, log_end = %log.log_end(),
                 reason = log.inconsistency().unwrap_or("records that it lacks have been compacted"),
                 "copying the log again; the old copy stays until this replica is in sync",
             );
-            log.start_over()
         }
         RecoveryStep::UseAnyway => {
             tracing::warn!(
@@ -60,27 +57,29 @@ pub(crate) fn run_next(partition: &Arc<Partition>, state: &mut PartitionState) -
                 "this replica leads with damaged files; records may be missing or outdated",
             );
             services.repairs.add(partition);
-            log.accept_files()
         }
-    };
-    if let Replica::Follower(follower) = replica {
-        follower.on_truncate(&LogView(log));
     }
-    if let Err(error) = result {
-        partition.storage_failed(state, &error);
-        return None;
-    }
-    if !matches!(step, RecoveryStep::DeleteBefore(_)) {
+    let result = partition.check_out(state, |Running { log, completeness, .. }| {
+        match step {
+            RecoveryStep::AwaitWitness { .. } => {}
+            RecoveryStep::DeleteBefore(start) => return log.advance_start(start, 0),
+            RecoveryStep::CopyAgain => log.start_over()?,
+            RecoveryStep::UseAnyway => log.accept_files()?,
+        }
         completeness.accept(&LogView(log));
+        Ok(())
+    });
+    if let Ok(Err(error)) = result
+        && !matches!(error, LogError::Fenced(_))
+    {
+        partition.storage_failed(&mut partition.lock(), &error);
     }
-    partition.handle_append(state);
-    partition.refresh_role(state);
     None
 }
 
 /// Deletes the records that a new copy has replaced, once that is safe. Blocks.
-pub(super) fn delete_old_copy(partition: &Partition, state: &mut PartitionState) {
-    let PartitionState { stage: Stage::Running(running), desired, .. } = state else { return };
+pub(super) fn delete_old_copy(partition: &Arc<Partition>, mut state: StateGuard<'_>) {
+    let PartitionState { stage: Stage::Running(running), desired, .. } = &mut *state else { return };
     let Running { log, completeness, .. } = &mut **running;
     let settings = partition.services.replica_settings(&desired.config, &desired.metadata);
     if log.has_old_copy()
@@ -89,7 +88,7 @@ pub(super) fn delete_old_copy(partition: &Partition, state: &mut PartitionState)
             &desired.metadata,
             partition.services.is_short_of_space(log.dir()),
         )
-        && let Err(error) = log.remove_old_copy()
+        && let Ok(Err(error)) = partition.check_out(state, |running| running.log.remove_old_copy())
     {
         tracing::warn!(event = "partition.not_removed", partition = %partition.name(), "{error}");
     }

@@ -39,9 +39,10 @@ impl RecoveryTask {
         let mut waiting = Vec::new();
         for partition in &failed {
             self.reopen(partition);
+            waiting.extend(steps::run_next(partition, partition.lock()));
+            partition.continue_after_copied();
+            steps::delete_old_copy(partition, partition.lock());
             let mut state = partition.lock();
-            waiting.extend(steps::run_next(partition, &mut state));
-            steps::delete_old_copy(partition, &mut state);
             if std::mem::take(&mut state.closed_by_panic) {
                 partition.services.role_changes.add(partition);
             }

@@ -169,7 +169,7 @@ impl Fetcher {
             }
             let is_blocked = !receiver.outbox.send(&output)?;
             // While appends are behind, unread frames stay in the socket and slow the leader down.
-            let has_room = receiver.queued_bytes < queued_bytes_max;
+            let has_room = receiver.queued_bytes < queued_bytes_max && receiver.congested.is_none();
             tokio::select! {
                             read = inbox.read(&mut input), if has_room => {
                                 read?;

@@ -127,7 +127,7 @@ impl Partition {
         if !completeness.may_follow() {
             return Ok(FetchOutcome::NoProgress);
         }
-        let (result, outcome) = match follower.on_response(position, response, &LogView(log)) {
+        let outcome = match follower.on_response(position, response, &LogView(log)) {
             LogAction::Append => {
                 let LeaderResponse::Records { high_watermark, log_start } = *response else {
                     return Ok(FetchOutcome::NoProgress);
@@ -142,10 +142,26 @@ impl Partition {
                     if completeness.has_always_lagged() {
                         // This spares the partition a new leader epoch.
                         state.fetched_in = None;
-                        steps::run_next(self, &mut state);
+                        steps::run_next(self, state);
+                        state = self.lock();
                     }
                     self.refresh_role(&mut state);
                     return Ok(FetchOutcome::Truncated);
+                }
+                if has_space && log.begins_within(records).is_some() {
+                    return self
+                        .check_out(state, |Running { log, replica, .. }| {
+                            let Replica::Follower(follower) = replica else {
+                                return Ok(FetchOutcome::NoProgress);
+                            };
+                            log.append_replicated(records)
+                                .map_err(|error| PartitionError::not_copied(self.name(), error))?;
+                            follower.on_append(high_watermark, log_start, &LogView(log));
+                            Ok(follower
+                                .position(&LogView(log))
+                                .map_or(FetchOutcome::NoProgress, FetchOutcome::Appended))
+                        })?
+                        .inspect(|_| self.services.deletions.add(self));
                 }
                 if has_space && !records.is_empty() {
                     log.append_replicated(records)
@@ -156,7 +172,7 @@ impl Partition {
                 if let Some(high_watermark) = progress.high_watermark {
                     log.note_replicated(high_watermark);
                     // Consumers can wait for records on a follower (KIP-392).
-                    self.wake_readers();
+                    self.wake_consumers();
                 }
                 if progress.log_start > pending_start {
                     // A deletion needs several syncs, for which the next records must not wait.
@@ -170,17 +186,24 @@ impl Partition {
                 if records.is_empty() {
                     return Ok(outcome);
                 }
-                (Ok(()), outcome)
+                outcome
             }
-            LogAction::Truncate { to } => (log.truncate(to).map(drop), FetchOutcome::Truncated),
-            LogAction::Reset { to } => (log.reset_with_producers(to, &producers), FetchOutcome::Truncated),
-            LogAction::CommittedLost { to } => (Ok(()), FetchOutcome::CommittedLost { to }),
-            LogAction::Ignore => (Ok(()), FetchOutcome::NoProgress),
+            LogAction::Truncate { to } => {
+                self.check_out(state, |running| running.log.truncate(to))??;
+                return Ok(FetchOutcome::Truncated);
+            }
+            LogAction::Reset { to } => {
+                self.check_out(state, |running| running.log.reset_with_producers(to, &producers))??;
+                return Ok(FetchOutcome::Truncated);
+            }
+            LogAction::CommittedLost { to } => FetchOutcome::CommittedLost { to },
+            LogAction::Ignore => FetchOutcome::NoProgress,
         };
         follower.on_truncate(&LogView(log));
         // In a restored topic, only new records show that this replica has caught up.
         let has_new_evidence = !completeness.may_lead() || log.inconsistency().is_some();
-        self.finish_change(&mut state, result)?;
+        // The follower has nothing to confirm before the disk has the records.
+        self.queue_disk_work(&mut state);
         if has_new_evidence {
             self.refresh_role(&mut state);
         }

@@ -81,8 +81,7 @@ impl FollowerFeed {
     /// same session that `subscription` replaces.
     pub(super) fn attach_session(&self, session: &Arc<FollowerSession>, subscription: u64) -> Option<u64> {
         let mut state = self.partition.lock();
-        let running = state.running().ok()?;
-        let sessions = &mut running.follower_sessions;
+        let sessions = state.follower_sessions()?;
         let replaced = sessions.extract_if(.., |(it, _)| it.broker_id == session.broker_id).next();
         sessions.push((Arc::clone(session), subscription));
         replaced.filter(|(it, _)| Arc::ptr_eq(it, session)).map(|(_, subscription)| subscription)
@@ -90,9 +89,12 @@ impl FollowerFeed {
 
     /// Ends the effect of [`attach_session`](Self::attach_session). Earlier heartbeats still count.
     pub(super) fn detach_session(&self, session: &Arc<FollowerSession>, subscription: u64) {
-        if let Ok(running) = self.partition.lock().running() {
+        let mut state = self.partition.lock();
+        if let Ok(running) = state.running() {
             running.apply_heartbeats();
-            running.follower_sessions.retain(|(it, id)| !(Arc::ptr_eq(it, session) && *id == subscription));
+        }
+        if let Some(sessions) = state.follower_sessions() {
+            sessions.retain(|(it, id)| !(Arc::ptr_eq(it, session) && *id == subscription));
         }
     }
 

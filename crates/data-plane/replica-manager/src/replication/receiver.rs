@@ -1,8 +1,8 @@
 //! Applies the messages of one leader on a follower, and confirms records once they are durable.
 //!
-//! A partition is visited only after it has changed, for example at the end of a sync. Small
-//! appends run in the connection's task. All other changes run on blocking threads, and only the
-//! later messages of the same partition wait for them.
+//! A partition is visited only after it has changed, for example at the end of a sync. Appends
+//! of in-sync replicas run in the connection's task. All other changes run on blocking threads, and
+//! only the later messages of the same partition wait for them.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -11,8 +11,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use common::{BackOff, BrokerId};
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use common::{BackOff, BrokerId, Mutant};
+use foldhash::fast::RandomState;
+use futures_util::{StreamExt as _, future::OptionFuture, stream::FuturesUnordered};
+use record_batch::BatchHeader;
 use replica::{FetchPosition, LeaderResponse};
 use runtime::blocking::{self, BlockingWork};
 use tokio::time::Instant;
@@ -30,9 +32,11 @@ use super::{
 };
 use crate::{
     cleanup::cleaner::Cleaner,
-    disk_space::admission::has_just_handed_over,
-    durability::clean_mark::MarkedLog,
-    partition::{ChangedPartitions, Partition, PartitionError, Watch},
+    disk_space::admission::must_stay_out,
+    partition::{
+        ChangedPartitions, Partition, PartitionError, Watch,
+        disk_queues::{DiskQueues, Patience},
+    },
 };
 
 /// The back-off while a new leader may still be starting up. It only has to open the log.
@@ -97,11 +101,13 @@ pub(super) struct Receiver {
     pub(super) queued_bytes: usize,
     /// Received bytes that have not been charged to the follower's throttle yet.
     pub(super) throttled_bytes: usize,
+    /// A disk that must have room again before more messages are read.
+    pub(super) congested: Option<Arc<DiskQueues<Arc<Partition>>>>,
     leader: BrokerId,
     assignment: Arc<Assignment>,
     cleaner: Arc<Cleaner>,
     metrics: ReplicationMetrics,
-    subscriptions: HashMap<SubscriptionId, Box<Subscription>>,
+    subscriptions: HashMap<SubscriptionId, Box<Subscription>, RandomState>,
     ids: BTreeMap<PartitionKey, SubscriptionId>,
     last_id: SubscriptionId,
     changed: Arc<ChangedPartitions>,
@@ -128,11 +134,12 @@ impl Receiver {
             outbox: Outbox::default(),
             queued_bytes: 0,
             throttled_bytes: 0,
+            congested: None,
             leader,
             assignment,
             cleaner,
             metrics,
-            subscriptions: HashMap::new(),
+            subscriptions: HashMap::default(),
             ids: BTreeMap::new(),
             last_id: 0,
             changed: Arc::default(),
@@ -170,11 +177,15 @@ impl Receiver {
     fn dispatch(&mut self, id: SubscriptionId, message: LeaderMessage, records: Bytes) {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return };
         let Stage::Active { received, .. } = subscription.stage else { return };
+        let disk = subscription.partition.disk();
+        if disk.is_congested(Patience::Follower) {
+            self.congested = Some(Arc::clone(disk));
+        }
         let is_small = records.len() <= SMALL_FRAME_BYTES;
         if subscription.queued.is_none() {
             if is_behind(&message) {
                 self.catching_up_jobs.add(id);
-            } else if !is_small || needs_sync(&subscription.partition, &message, &records) {
+            } else if may_truncate(&message, &records) {
                 self.in_sync_jobs.add(id);
             } else {
                 let result = apply(&self.cleaner, &subscription.partition, received, &message, &records);
@@ -222,11 +233,14 @@ impl Receiver {
     /// Waits until another round is due. Cancel safe.
     pub(super) async fn wait_for_work(&mut self) {
         let can_send = self.can_send();
+        let disk = self.congested.clone();
+        let room = OptionFuture::from(disk.as_deref().map(|it| it.wait_for_room(Patience::Follower)));
         let retry_at = self.retries.first().map(|(at, _)| (self.retried_at + RETRY_INTERVAL).max(*at));
         tokio::select! {
                     biased;
                     Some(job) = self.jobs.next() => self.finish_job(job),
                     () = sleep_until(retry_at) => self.retry(),
+            Some(()) = room => self.congested = None,
                     // A round cannot handle the following work while the outbox is full. These
                     // waits would
         // then return at once, again and again. The work stays recorded until there is room.
@@ -307,15 +321,13 @@ impl Receiver {
 
     /// Reports the position of a partition if the leader does not have it yet.
     fn visit(&mut self, id: SubscriptionId) {
-        // A job may hold the partition's lock. The partition is visited when the job ends.
+        // A job may be changing the log. The partition is visited when the job ends.
         let Some(subscription) = self.subscriptions.get_mut(&id).filter(|it| it.queued.is_none()) else {
             return;
         };
         match &mut subscription.stage {
             Stage::Paused => {}
-            Stage::Starting if has_just_handed_over(&subscription.partition) => {
-                self.restart(id, Some(BACK_OFF))
-            }
+            Stage::Starting if must_stay_out(&subscription.partition) => self.restart(id, Some(BACK_OFF)),
             Stage::Starting => {
                 if let NextFetch::Fetch { position, throttled } = subscription.partition.next_fetch()
                     && position.leader == self.leader
@@ -452,11 +464,6 @@ fn apply(
     {
         return Err(Interruption::NotAppended(FetchOutcome::NoProgress));
     }
-    if !records.is_empty()
-        && let Some(marked) = MarkedLog::of(partition)
-    {
-        marked.remove_mark();
-    }
     match partition.apply_fetch(&received, &response, records).map_err(Interruption::Failed)? {
         FetchOutcome::Appended(position) => Ok(position),
         outcome => Err(Interruption::NotAppended(outcome)),
@@ -474,9 +481,12 @@ fn is_behind(message: &LeaderMessage) -> bool {
     }
 }
 
-fn needs_sync(partition: &Partition, message: &LeaderMessage, records: &Bytes) -> bool {
-    matches!(message, LeaderMessage::Update(_, _, LeaderResponse::Diverged(_)))
-        || !records.is_empty() && partition.clean_mark.is_set()
+/// Whether the logs diverge, or an empty log has to restart at the beginning of the first batch.
+fn may_truncate(message: &LeaderMessage, records: &[u8]) -> bool {
+    let LeaderMessage::Update(_, from, response) = message else { return false };
+    matches!(response, LeaderResponse::Diverged(_))
+        || BatchHeader::parse(records).is_ok_and(|first| first.base_offset < *from)
+        || Mutant::TruncateToHighWatermark.is_active()
 }
 
 fn memory_of(messages: &[(LeaderMessage, Bytes)]) -> usize {

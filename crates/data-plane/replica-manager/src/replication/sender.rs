@@ -15,6 +15,7 @@ use std::{
 
 use bytes::Bytes;
 use common::Offset;
+use foldhash::fast::RandomState;
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use replica::{FollowerFetch, LeaderResponse};
 use runtime::{
@@ -51,6 +52,10 @@ const DISK_READS_MAX: usize = 8;
 
 /// The pause of throttled partitions without an allowance. The next heartbeat ends it earlier.
 const ALLOWANCE_PAUSE: Duration = Duration::from_millis(100);
+
+/// The time in which changes collect for the next round while many partitions are written. The
+/// journals then pause between groups anyway, and each round wakes two processes.
+const ROUND_PAUSE: Duration = Duration::from_millis(2);
 
 /// The queue in which a partition waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,7 +109,7 @@ pub(super) struct Sender {
     host: Arc<dyn LeaderHost>,
     session: Arc<FollowerSession>,
     /// At most one for each partition of which the follower is a replica.
-    subscriptions: HashMap<SubscriptionId, Box<Subscription>>,
+    subscriptions: HashMap<SubscriptionId, Box<Subscription>, RandomState>,
     changed: Arc<ChangedPartitions>,
     lanes: [Turns; 4],
     window_bytes: usize,
@@ -115,6 +120,7 @@ pub(super) struct Sender {
     /// The bytes that the follower's throttle still allows.
     allowance: usize,
     throttled_until: Option<Instant>,
+    paused_until: Option<Instant>,
     disk_reads: FuturesUnordered<BoxFuture<'static, DiskRead>>,
     in_sync_reads: usize,
     account: Account,
@@ -129,7 +135,7 @@ impl Sender {
             is_urgent: false,
             host,
             session: Arc::new(FollowerSession::new(follower.broker_id, follower.broker_epoch)),
-            subscriptions: HashMap::new(),
+            subscriptions: HashMap::default(),
             changed: Arc::default(),
             lanes: Default::default(),
             window_bytes: (follower.buffer_bytes / 3).clamp(UNSENT_BYTES_MAX, WINDOW_BYTES_MAX),
@@ -137,6 +143,7 @@ impl Sender {
             is_throttled_next: false,
             allowance: 0,
             throttled_until: None,
+            paused_until: None,
             disk_reads: FuturesUnordered::new(),
             in_sync_reads: 0,
             account,
@@ -205,6 +212,9 @@ impl Sender {
         while visits < VISITS_PER_ROUND && self.outbox.len() < READ_BYTES && self.serve(Lane::Changed) {
             visits += 1;
         }
+        if visits > 0 && self.is_urgent && self.host.services().syncs.is_any_paced() {
+            self.paused_until = Some(Instant::now() + ROUND_PAUSE);
+        }
         visits += usize::from(self.serve(Lane::Backlog));
         let mut lanes = [Lane::CatchingUp, Lane::Throttled];
         lanes.rotate_left(self.is_throttled_next.into());
@@ -225,7 +235,8 @@ impl Sender {
             Some(read) = self.disk_reads.next() => self.finish_disk_read(read),
             () = sleep_until(self.throttled_until) => self.throttled_until = None,
             () = tokio::task::yield_now(), if is_due => {}
-            () = self.changed.wait(), if has_room && !is_due => {}
+            () = sleep_until(self.paused_until) => self.paused_until = None,
+            () = self.changed.wait(), if has_room && !is_due && self.paused_until.is_none() => {}
         }
     }
 

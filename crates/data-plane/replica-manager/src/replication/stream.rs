@@ -84,6 +84,7 @@ pub async fn serve_follower(
         let unsent = sender.outbox.len();
         if sender.take_urgency() || is_blocked {
             is_blocked = !sender.outbox.send(&output)?;
+            is_delaying = false;
             has_sent |= sender.outbox.len() < unsent;
             sender.adjust_memory();
         } else if unsent > 0 && !is_delaying {

@@ -1,7 +1,7 @@
 //! Imports batches of another log into a read-only topic. They keep their offsets, timestamps and
 //! leader epochs.
 
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use commit_log::{TransactionMarker, TransactionVersion};
@@ -14,11 +14,11 @@ use record_batch::{
 use super::prepare::invalid;
 use crate::{
     disk_space::admission::admit_produced,
-    durability::log_start::LogStartChange,
+    durability::{flush::Flush, log_start::LogStartChange},
     partition::{
         Partition, PartitionError,
         options::retention_limits,
-        state::{LogView, PartitionState},
+        state::{LogView, StateGuard},
     },
 };
 
@@ -113,10 +113,8 @@ impl Import {
     /// # Errors
     /// Returns the same errors as [`append`](Self::append).
     pub fn allowed_start(&self, start: Offset) -> Result<Offset, PartitionError> {
-        self.limit_start(&mut self.partition.lock(), start)
-    }
-
-    fn limit_start(&self, state: &mut PartitionState, start: Offset) -> Result<Offset, PartitionError> {
+        self.partition.load_write_times();
+        let mut state = self.partition.lock_with_log();
         if !state.desired.config.deletion_protection {
             return Ok(start);
         }
@@ -124,16 +122,16 @@ impl Import {
         let retention = retention_limits(&state.desired.config);
         let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         let expired_end = match retention.filter(|_| self.partition.services.has_current_settings()) {
-            Some(retention) => {
-                log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark())?
-            }
+            Some(retention) => log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark()),
             None => log.log_start(),
         };
         if start <= expired_end.max(log.log_start()) {
             return Ok(start);
         }
         // The start can skip the offsets before the first record.
-        let first = log.plan_read(log.log_start(), leader.high_watermark(), 1)?.read()?;
+        let plan = log.plan_read(log.log_start(), leader.high_watermark(), 1)?;
+        drop(state);
+        let first = plan.read()?;
         let removes_nothing = first_record_offset(&first.pieces.concat()).is_some_and(|first| start <= first);
         Ok(if removes_nothing { start } else { expired_end })
     }
@@ -146,11 +144,18 @@ impl Import {
     /// Returns the same errors as [`append`](Self::append).
     pub fn set_start(&self, start: Offset) -> Result<(), PartitionError> {
         let now = self.partition.services.now();
+        let config = Arc::clone(&self.lock_if_read_only()?.desired.config);
+        let start = self.allowed_start(start)?;
+        Flush::sync_until(&self.partition, start)?;
         let mut state = self.lock_if_read_only()?;
-        let start = self.limit_start(&mut state, start)?;
+        if state.desired.config != config {
+            // The topic may have become protected.
+            drop(state);
+            return self.set_start(start);
+        }
         let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         let high_watermark = leader.high_watermark();
-        if start > high_watermark {
+        if start > high_watermark.min(log.durable().offset()) {
             return Err(PartitionError::OffsetOutOfRange {
                 offset: start,
                 range: log.log_start()..high_watermark,
@@ -174,8 +179,8 @@ impl Import {
         Ok(!in_sync.any(|(_, follower)| leader.would_revive(follower, &LogView(log))))
     }
 
-    fn lock_if_read_only(&self) -> Result<MutexGuard<'_, PartitionState>, PartitionError> {
-        let state = self.partition.lock();
+    fn lock_if_read_only(&self) -> Result<StateGuard<'_>, PartitionError> {
+        let state = self.partition.lock_with_log();
         if state.desired.config.read_only { Ok(state) } else { Err(PartitionError::NotReadOnly) }
     }
 }

@@ -10,7 +10,7 @@ use common::{LeaderEpoch, Offset};
 use record_batch::ProducerStamp;
 use replica::{Acks, Leader};
 
-use super::produce::ProducedBatch;
+use super::{produce::ProducedBatch, retry_read::RetryRead};
 use crate::partition::{Partition, PartitionError, now::Now};
 
 /// The log of a leader in one epoch. Other epochs cause [`PartitionError::NotLeader`].
@@ -35,7 +35,14 @@ impl<'a> LeaderLog<'a> {
         batch: Bytes,
         guard: Option<&TransactionGuard>,
     ) -> Result<ProducedBatch, PartitionError> {
-        self.partition.append(batch, Acks::All, Origin::Coordinator, Some(self.epoch), guard)
+        self.partition.append(
+            &batch,
+            Acks::All,
+            Origin::Coordinator,
+            Some(self.epoch),
+            guard,
+            &mut RetryRead::default(),
+        )
     }
 
     /// Checks whether [`append`](Self::append) would accept a transactional batch of

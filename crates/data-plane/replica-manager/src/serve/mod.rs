@@ -14,5 +14,6 @@ pub(crate) mod leadership;
 pub(crate) mod offsets;
 pub(crate) mod prepare;
 pub(crate) mod produce;
+mod retry_read;
 pub(crate) mod schemas;
 mod transactions;

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::fetch::slow_storage;
 use crate::{
-    durability::log_start::LogStartChange,
+    durability::{flush::Flush, log_start::LogStartChange},
     partition::{
         Partition, PartitionError, PartitionName,
         decompression::{Decompression, DecompressionJob},
@@ -249,6 +249,11 @@ impl Partition {
         }
         if is_start_unknown {
             return Ok((before, Offset(0)));
+        }
+        if before > log.durable().offset() {
+            drop(state);
+            Flush::sync_until(self, before)?;
+            return self.delete_records(Some(before));
         }
         if before > log.log_start() {
             let job = log.plan_log_start(before);

@@ -8,9 +8,12 @@ use common::{LeaderEpoch, Offset};
 use replica::{AckStatus, Acks, Leader, Replica};
 use runtime::connections::current_client;
 
-use super::prepare::{ClientBatch, PreparedBatch, producer_of};
+use super::{
+    prepare::{ClientBatch, PreparedBatch, producer_of},
+    retry_read::RetryRead,
+};
 use crate::{
-    disk_space::admission::admit_produced,
+    disk_space::admission::{admit_produced, admit_to_memory},
     partition::{
         Partition, PartitionError,
         acks::{AckCondition, PendingAck},
@@ -43,30 +46,42 @@ impl Partition {
         self.produce_prepared(ClientBatch::new(self, &batch).prepare()?, acks, None)
     }
 
-    /// Appends one client batch to the page cache. [`ProducedBatch::ack`] completes when the batch
+    /// Appends one client batch in memory. [`ProducedBatch::ack`] completes when the batch
     /// is durable. The first batch of a transaction needs a [`guard`](Self::transaction_guard).
     ///
     /// # Errors
     /// Returns the same errors as [`produce`](Self::produce).
-    pub fn produce_prepared(
+    pub async fn produce_async(
         self: &Arc<Self>,
         prepared: PreparedBatch,
         acks: Acks,
         guard: Option<&TransactionGuard>,
     ) -> Result<ProducedBatch, PartitionError> {
         let origin = prepared.validated.map_or(Origin::Client, Origin::Validated);
-        self.append(prepared.batch, acks, origin, None, guard)
+        RetryRead::repeat(|retry| self.append(&prepared.batch, acks, origin, None, guard, retry)).await
+    }
+
+    /// Like [`produce_async`](Self::produce_async), but blocks if a retry needs a read.
+    pub(crate) fn produce_prepared(
+        self: &Arc<Self>,
+        prepared: PreparedBatch,
+        acks: Acks,
+        guard: Option<&TransactionGuard>,
+    ) -> Result<ProducedBatch, PartitionError> {
+        let origin = prepared.validated.map_or(Origin::Client, Origin::Validated);
+        RetryRead::repeat_blocking(|retry| self.append(&prepared.batch, acks, origin, None, guard, retry))
     }
 
     /// Appends one batch. If `epoch` is given, it must be the current leader epoch. Starting a
     /// transaction requires a `guard`.
     pub(crate) fn append(
         self: &Arc<Self>,
-        batch: Bytes,
+        batch: &Bytes,
         acks: Acks,
         origin: Origin,
         epoch: Option<LeaderEpoch>,
         guard: Option<&TransactionGuard>,
+        retry: &mut RetryRead,
     ) -> Result<ProducedBatch, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
@@ -74,9 +89,9 @@ impl Partition {
         if is_client && state.desired.config.read_only {
             return Err(PartitionError::ReadOnly);
         }
-        let running = state.running().map_err(PartitionError::before_append)?;
+        let producer = producer_of(batch).filter(|_| is_client);
+        let running = state.running_for(|| producer)?;
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
-        let producer = producer_of(&batch).filter(|_| is_client);
         if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request())
             && running.serving_leader(&self.services.session, now).is_ok()
         {
@@ -93,13 +108,14 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         }
         if let Err(refused) = leader.check_produce(acks, now.monotonic_ms) {
-            log.note_refused(&batch);
+            log.note_refused(batch);
             return Err(refused.into());
         }
         if let Some(fence) = log.fence() {
             return Err(PartitionError::Storage(fence.to_string()).before_append());
         }
-        if is_client && let Err(refused) = admit_produced(self, log, batch.len()) {
+        let admitted = if is_client { admit_produced(self, log, batch.len()) } else { admit_to_memory(self) };
+        if let Err(refused) = admitted {
             if let Some(producer) = producer {
                 log.note_refused_producer(producer);
             }
@@ -107,22 +123,14 @@ impl Partition {
         }
         let is_restoring = may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
         if is_restoring && producer.is_some() {
-            log.note_refused(&batch);
+            log.note_refused(batch);
             let why = "lost records are being restored, and this batch may be one of them; retry";
             return Err(PartitionError::Storage(why.to_owned()).before_append());
         }
-        let batches = [batch];
-        let results = log.append_guarded(&batches, leader.leader_epoch(), origin, guard, now.wall);
-        let mut results = match results {
-            Ok(results) => results,
-            Err(error) => {
-                self.storage_failed(&mut state, &error);
-                let nothing_appended = error.nothing_appended();
-                let error = PartitionError::from(error);
-                return Err(if nothing_appended { error.before_append() } else { error });
-            }
-        };
-        let appended = results.pop().ok_or(PartitionError::Unknown)??;
+        retry.prepare(log, producer, batch)?;
+        let appended = log
+            .append_guarded(batch, leader.leader_epoch(), origin, guard, now.wall)
+            .map_err(|error| PartitionError::from(error).before_append())??;
         let leader_epoch = leader.leader_epoch();
         let log_start = log.log_start();
         let end = appended.last_offset + 1;
@@ -133,7 +141,10 @@ impl Partition {
             let epoch_start = leader.epoch_start();
             let deleted_until = state.desired.tier().log_start(log_start);
             let Running { log, producers, .. } = state.running()?;
-            let is_retry = || log.is_true_retry(&batches[0], deleted_until);
+            if producers.must_compare(producer, appended.base_offset, epoch_start) {
+                retry.require(log.plan_batch_read(appended.base_offset))?;
+            }
+            let is_retry = || log.is_true_retry(batch, deleted_until);
             let checked = producers.check_duplicate(producer, appended.base_offset, epoch_start, is_retry);
             checked.map_err(RejectedBatch::from)?;
         }
@@ -247,6 +258,22 @@ mod tests {
         assert_eq!(crate::testing::missing_range(&partition), None);
         let refused = ProducerError::EarlierBatchRefused { id: ProducerId(8), sequence: 1, expected: 0 };
         assert_eq!(send(1), PartitionError::Refused(refused.into()));
+    }
+
+    #[tokio::test]
+    async fn a_retry_is_compared_with_a_batch_that_is_only_on_disk() {
+        let partition = leader_with(&SimDisk::new(), &[], &[1]);
+        partition.produce(batch(0, 0), Acks::All).unwrap();
+        while partition.flush() {}
+        partition.lock().running().unwrap().log.set_restored_in(Some(LeaderEpoch(1)));
+        partition.lock().running().unwrap().log.release_memory();
+        let mut other = BatchBuilder::default().producer(producer_of(&batch(0, 0)).unwrap());
+        let other = other.record(1_000, None, None).build(Offset(0)).unwrap().into();
+        for (sent, is_retry) in [(batch(0, 0), true), (other, false)] {
+            let prepared = ClientBatch::new(&partition, &sent).prepare().unwrap();
+            let produced = partition.produce_async(prepared, Acks::All, None).await.unwrap();
+            assert_eq!(produced.appended.duplicate, is_retry);
+        }
     }
 
     #[test]

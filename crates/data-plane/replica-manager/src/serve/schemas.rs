@@ -21,6 +21,7 @@ use tokio::{sync::Semaphore, time::Instant};
 use super::prepare::{
     PreparedBatch, SMALL_BYTES, SMALL_DECOMPRESSED_BYTES, SMALL_RECORDS, invalid, producer_of, single,
 };
+use super::retry_read::RetryRead;
 use crate::partition::{
     Partition, PartitionError,
     decompression::{Decompression, DecompressionJob},
@@ -170,24 +171,28 @@ impl SchemaCheck<'_> {
             Ok(reported) => return Ok(reported),
             Err(error) => error,
         };
-        let now = partition.services.now();
-        let mut state = partition.lock();
-        if state.desired.config.read_only {
-            return Err(PartitionError::ReadOnly);
-        }
-        // Only the leader can know that the batch is not a retry.
-        let running = state.running().map_err(PartitionError::before_append)?;
-        let (log, _) = running.serving_leader(&partition.services.session, now)?;
-        if log.has_batch(&prepared.batch) {
-            return Ok(Vec::new());
-        }
-        // The producer's next batch must not overtake the retry of this one.
-        if matches!(error, PartitionError::NothingAppended(_))
-            && let Some(producer) = producer_of(sent)
-        {
-            log.note_refused_producer(producer);
-        }
-        Err(error)
+        RetryRead::repeat(|retry| {
+            let now = partition.services.now();
+            let mut state = partition.lock();
+            if state.desired.config.read_only {
+                return Err(PartitionError::ReadOnly);
+            }
+            // Only the leader can know that the batch is not a retry.
+            let running = state.running().map_err(PartitionError::before_append)?;
+            let (log, _) = running.serving_leader(&partition.services.session, now)?;
+            retry.prepare(log, producer_of(sent), &prepared.batch)?;
+            if log.has_batch(&prepared.batch) {
+                return Ok(Vec::new());
+            }
+            // The producer's next batch must not overtake the retry of this one.
+            if matches!(error, PartitionError::NothingAppended(_))
+                && let Some(producer) = producer_of(sent)
+            {
+                log.note_refused_producer(producer);
+            }
+            Err(error.clone())
+        })
+        .await
     }
 
     /// Validates one batch. Returns the invalid records that are accepted and must be reported.

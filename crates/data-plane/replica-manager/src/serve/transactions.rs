@@ -6,7 +6,7 @@
 //! ```text
 //! transaction_guard(producer) -> guard
 //!   ... ask the coordinator ...
-//! produce_prepared(batch, guard)
+//! produce_async(batch, guard)
 //! ```
 //!
 //! With [`ProducerError::TransactionEnding`], the marker of the last transaction has not arrived
@@ -103,15 +103,9 @@ impl Partition {
             let why = "lost records are being restored, and the marker may be one of them; retry";
             return Err(PartitionError::NothingAppended(why.to_owned()));
         }
-        let appended = match log.append_marker(marker, leader.leader_epoch(), now.wall) {
-            Ok(appended) => appended?,
-            Err(error) => {
-                self.storage_failed(&mut state, &error);
-                let nothing_appended = error.nothing_appended();
-                let error = PartitionError::from(error);
-                return Err(if nothing_appended { error.before_append() } else { error });
-            }
-        };
+        let appended = log
+            .append_marker(marker, leader.leader_epoch(), now.wall)
+            .map_err(|error| PartitionError::from(error).before_append())??;
         // The position of an earlier marker is not known, but it is below the end of the log.
         let log_end = log.log_end();
         let end = appended.map_or(log_end, |appended| appended.last_offset + 1);

@@ -328,6 +328,7 @@ fn copies_records(settings: &Configs) -> String {
         partition.produce(record(a_minute_ago, b"key", Some(&[7; 100])), Acks::All).unwrap();
     }
     sync(&partition);
+    partition.load_write_times();
     let plan = Tiers::default().plan(&partition, &TierProgress::default()).unwrap();
     plan.needs_copy().unwrap().to_string()
 }
@@ -414,10 +415,12 @@ fn is_sync_due(settings: &Configs) -> String {
     partition.lock().flush_queued.to_string()
 }
 
-/// Returns whether a producer with `acks=1` waits for the disk.
+/// Returns whether a producer with `acks=1` waits for a sync.
 fn waits_for_disk(settings: &Configs) -> String {
-    let produced = leader_with_configs(settings).produce(record(1_000, b"key", Some(b"value")), Acks::Leader);
-    produced.unwrap().ack.is_some().to_string()
+    let partition = leader_with_configs(settings);
+    let produced = partition.produce(record(1_000, b"key", Some(b"value")), Acks::Leader);
+    partition.write();
+    produced.unwrap().ack.unwrap().try_recv().is_err().to_string()
 }
 
 /// Returns how many messages a replica outside of the ISR receives if both limits are low.

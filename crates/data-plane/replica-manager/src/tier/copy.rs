@@ -121,6 +121,10 @@ impl TieredStorage {
         // If the lock is taken, the other task is already working on this partition.
         let Ok(mut progress) = progress.try_lock() else { return };
         for _ in 0..rounds_max {
+            if partition.plan_write_times().is_some() {
+                let partition = Arc::clone(&partition);
+                blocking::run(move || partition.load_write_times()).await;
+            }
             let Some(plan) = self.tiers.plan(&partition, &progress) else { return };
             let epoch = plan.leader_epoch;
             let result = self.run_round(&partition, plan, &mut progress).await;

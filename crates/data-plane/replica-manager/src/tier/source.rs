@@ -98,16 +98,14 @@ impl Tiers {
         let limit = leader.positions(&LogView(log)).last_stable();
         let copied_end = tier.copied_end(range.start);
         let total = total_retention(&config);
-        let expired_end = |limits: Option<RetentionOptions>| match limits {
-            Some(limits) => log.expired_end(&limits, confirmed_ms, limit).ok(),
-            None => Some(range.start),
+        let expired_end = |limits: Option<RetentionOptions>| {
+            limits.map_or(range.start, |limits| log.expired_end(&limits, confirmed_ms, limit))
         };
         let lag =
             RetentionOptions { max_age_ms: config.remote_copy_lag_ms, max_bytes: None, segments_per_pass: 1 };
-        let is_overdue = !has_disk
-            || expired_end(retention(&config))? > copied_end
-            || expired_end(Some(lag))? > copied_end;
-        let expired = if tier.copied().is_none() { Some(expired_end(total)?) } else { None };
+        let is_overdue =
+            !has_disk || expired_end(retention(&config)) > copied_end || expired_end(Some(lag)) > copied_end;
+        let expired = tier.copied().is_none().then(|| expired_end(total));
         // If the local log is not contiguous with the copied records, their end can be outside its
         // range.
         let waiting_from = copied_end.clamp(range.start, range.end);
@@ -180,7 +178,7 @@ impl LocalSource {
         from: Offset,
         limit: Offset,
     ) -> Result<Vec<Bytes>, PartitionError> {
-        let plan = partition.lock().running()?.log.plan_read(from, limit, READ_BYTES)?;
+        let plan = partition.lock_with_log().running()?.log.plan_read(from, limit, READ_BYTES)?;
         let read = blocking::at_low_priority(|| plan.read()).inspect_err(|error| {
             if let LogError::Damaged(damage) = error {
                 partition.report_damage(damage);

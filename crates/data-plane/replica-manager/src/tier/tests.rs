@@ -92,6 +92,7 @@ fn tier_writer(partition: &Arc<Partition>, storage: SimulatedStorage) -> TierWri
 }
 
 fn next_plan(partition: &Arc<Partition>) -> Option<TierPlan> {
+    partition.load_write_times();
     Tiers::default().plan(partition, &TierProgress::default())
 }
 
@@ -180,6 +181,7 @@ fn elect(partition: &Arc<Partition>, pointer: Option<TierPointer>) {
     metadata.partition.leader_epoch = metadata.partition.leader_epoch.next();
     metadata.partition.partition_epoch = metadata.partition.partition_epoch.next();
     partition.assign(DesiredState { metadata, config });
+    partition.continue_after_copied();
 }
 
 fn produce_one(partition: &Arc<Partition>) {

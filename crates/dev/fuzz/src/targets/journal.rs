@@ -64,7 +64,7 @@ fn write_sample() -> Result<Sample, Box<dyn Error>> {
     let batch = BatchBuilder::default().record(0, None, Some(&[7; 50])).build(Offset(0))?;
     for epoch in [0, 0, 1, 1] {
         log.append(&[batch.clone().into(), batch.clone().into()], LeaderEpoch(epoch), Origin::Internal, 0)?;
-        group.add(log.start_journal_flush()?.ok_or("the flush is too large")?)?;
+        log.start_journal_flush(&mut group)?.then_some(()).ok_or("the flush is too large")?;
         for result in group.write()?.ok_or("the journal is full")?.sync()? {
             log.complete_flush(result)?;
         }

@@ -150,7 +150,8 @@ impl BrokerServer {
             }
             self.copies.extend((!intact.is_empty()).then_some(intact));
         }
-        let settings = Settings { log_disk: Arc::new(self.observed_disk()), ..self.settings.clone() };
+        let disk = ObservedDisk { disk: self.disk.with_check(assert_may_block), ..self.observed_disk() };
+        let settings = Settings { log_disk: Arc::new(disk), ..self.settings.clone() };
         Ok(Box::pin(async move {
             let broker = Broker::start(settings, &process.tasks).await?;
             broker.serve(&process.tasks).await
@@ -250,9 +251,13 @@ impl BrokerServer {
 
     fn flip_bit(&mut self, path: &Path, position: usize, effect: Effect) {
         let bit = 1 << self.random.u8(0..8);
-        let flip = |bytes: &mut Vec<u8>| bytes.get_mut(position).into_iter().for_each(|byte| *byte ^= bit);
+        let mut is_flipped = false;
+        // If the file lacks the batch so far, its last one is damaged instead.
+        let flip = |bytes: &mut Vec<u8>| {
+            is_flipped = bytes.iter_mut().take(position + 1).next_back().map(|byte| *byte ^= bit).is_some();
+        };
         // The broker may have removed the segment.
-        if self.disk.damage(path, flip).is_ok() {
+        if self.disk.damage(path, flip).is_ok() && is_flipped {
             effect.count(1);
             self.observer.expect_losses();
         }
@@ -331,4 +336,8 @@ fn empty_disk() -> SimDisk {
         disk.ignore_syncs();
     }
     disk
+}
+
+fn assert_may_block() {
+    assert!(runtime::blocking::is_allowed(), "a disk was called on an async worker or under a lock");
 }

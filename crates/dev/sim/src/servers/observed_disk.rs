@@ -4,7 +4,7 @@
 //! with its directory, so a file in that directory names the log's place on the simulated disk.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, btree_map::Entry},
     fs,
     io::{self, IoSlice},
     ops::Range,
@@ -35,6 +35,8 @@ struct SyncedSegment {
     batches: Vec<SyncedBatch>,
     /// After a failed sync, later syncs succeed but save nothing until the power is cut.
     has_failed_sync: bool,
+    /// Otherwise, only the journal has the batches, and the file may not exist yet.
+    has_synced_file: bool,
 }
 
 #[derive(Debug)]
@@ -54,7 +56,7 @@ pub(super) struct DiskObserver {
 }
 
 /// The disk of one process.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct ObservedDisk {
     pub(super) disk: SimDisk,
     pub(super) observer: DiskObserver,
@@ -203,10 +205,17 @@ impl ObservedDisk {
     }
 
     fn note_log_id(&self, dir: &Path, linked: &Path) {
-        let metadata = fs::read(dir.join("partition.metadata")).unwrap_or_default();
-        if let Some(log) = LogId::find_in(&metadata) {
+        if let Some(log) = log_id_of(dir) {
             self.observer.journal.add_log(log, linked);
         }
+    }
+
+    /// Finds the directory of a new log, whose first batches can reach the journal before any file.
+    pub(super) fn link_log(&self, data_dir: &Path, log: LogId) -> io::Result<()> {
+        let dirs = fs::read_dir(data_dir)?.flatten().map(|entry| entry.path());
+        dirs.filter(|dir| log_id_of(dir) == Some(log))
+            .min()
+            .map_or(Ok(()), |dir| self.linked_dir(&dir).map(drop))
     }
 
     /// Returns the path of a file on the simulated disk.
@@ -214,6 +223,10 @@ impl ObservedDisk {
         let (dir, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
         Ok(self.linked_dir(dir)?.join(name))
     }
+}
+
+fn log_id_of(dir: &Path) -> Option<LogId> {
+    LogId::find_in(&fs::read(dir.join("partition.metadata")).ok()?)
 }
 
 /// Returns the partition if this is a segment of [`TOPIC`].
@@ -252,15 +265,20 @@ impl Disk for ObservedDisk {
         if path.extension() != Some("journal".as_ref()) {
             return Ok(file);
         }
+        let data_dir = path.ancestors().nth(2).ok_or(io::ErrorKind::InvalidInput)?.to_owned();
         let path = self.linked_file(path)?;
-        Ok(Arc::new(ObservedJournal { file, path, observer: self.observer.clone() }))
+        Ok(Arc::new(ObservedJournal { file, path, data_dir, disk: self.clone() }))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let path = &self.linked_file(path)?;
         let file = self.disk.create(path)?;
         self.observer.journal.note_file(path);
-        self.observer.segments().remove(path);
+        if let Entry::Occupied(known) = self.observer.segments().entry(path.clone())
+            && known.get().has_synced_file
+        {
+            known.remove();
+        }
         Ok(self.observer.observe(file, path))
     }
 
@@ -369,6 +387,7 @@ impl DiskFile for ObservedSegment {
         let mut segments = self.observer.segments();
         let segment = segments.entry(self.path.clone()).or_default();
         segment.has_failed_sync |= result.is_err();
+        segment.has_synced_file = true;
         if segment.has_failed_sync {
             return result;
         }

@@ -14,7 +14,7 @@ use commit_log::{
 use fastrand::Rng;
 use record_batch::{Batch, BatchHeader, HEADER_BYTES};
 
-use super::observed_disk::DiskObserver;
+use super::observed_disk::ObservedDisk;
 
 /// The batches that a broker has written to its journal. Clones share the same data.
 #[derive(Debug, Clone, Default)]
@@ -63,7 +63,9 @@ pub(super) struct ObservedJournal {
     pub(super) file: Arc<dyn DiskFile>,
     /// Refers to the simulated disk, where faults damage the file.
     pub(super) path: PathBuf,
-    pub(super) observer: DiskObserver,
+    /// Refers to the real file system.
+    pub(super) data_dir: PathBuf,
+    pub(super) disk: ObservedDisk,
 }
 
 impl DiskFile for ObservedJournal {
@@ -80,8 +82,14 @@ impl DiskFile for ObservedJournal {
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        for (entry, _) in entries_of_group(bytes) {
+            let is_known = self.disk.observer.journal.lock().dirs.contains_key(&entry.log);
+            if !is_known {
+                self.disk.link_log(&self.data_dir, entry.log)?;
+            }
+        }
         self.file.write_at(bytes, position)?;
-        let writes = &mut *self.observer.journal.lock();
+        let writes = &mut *self.disk.observer.journal.lock();
         for (entry, batches) in entries_of_group(bytes) {
             let Some(dir) = writes.dirs.get(&entry.log) else { continue };
             let segment = dir.join(format!("{:020}.log", entry.segment.0));
@@ -99,9 +107,9 @@ impl DiskFile for ObservedJournal {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let batches = self.observer.journal.lock().by_file.remove(&self.path).unwrap_or_default();
+        let batches = self.disk.observer.journal.lock().by_file.remove(&self.path).unwrap_or_default();
         self.file.sync()?;
-        batches.into_iter().for_each(|(segment, header)| self.observer.add_journaled(segment, header));
+        batches.into_iter().for_each(|(segment, header)| self.disk.observer.add_journaled(segment, header));
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Full disks, processes without free file descriptors, and settings at their limits.
+//! Full and frozen disks, processes without free file descriptors, and settings at their limits.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use common::{Offset, PartitionId};
+use common::{BrokerId, Offset, PartitionId};
 use http_api::CreateTopicRequest;
 use kafka_client::{
     Address, Cluster as Clients, ClusterOptions, Consumer, ConsumerOptions, GroupView, NewRecord, OffsetSpec,
@@ -183,6 +183,68 @@ async fn a_broker_recovers_after_a_start_on_a_full_disk_as_root() {
         .await;
     }
     read_all().await.unwrap();
+    cluster.stop().await.unwrap();
+}
+
+/// The broker keeps its session and serves reads, other replicas take over its writes, and a
+/// partition without them refuses records before they fill the memory.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_frozen_disk_stops_only_the_writes_that_need_it_as_root() {
+    let directory = tempfile::tempdir().unwrap();
+    let volume = SmallVolume::mount(directory.path(), 256 << 20).unwrap();
+    let mut spec = ClusterSpec::new(testkit::dmq(), directory.path().join("cluster"));
+    (spec.nodes, spec.brokers) = (1, 3);
+    let mut cluster = LocalCluster::prepare(spec).await.unwrap();
+    fs::create_dir(volume.path().join("data")).unwrap();
+    symlink(volume.path().join("data"), &cluster.config().brokers[0].data_dir).unwrap();
+    cluster.start_all().await.unwrap();
+    cluster.wait_until_ready(DEADLINE).await.unwrap();
+    let metadata =
+        MetadataClient::new(HttpClient::default(), cluster.node_urls(), MetadataClientOptions::default());
+    let port = cluster.config().brokers[0].kafka_port.unwrap();
+    let writer = producer(port);
+    let create_and_write = async |topic: &str, replicas: &[i32]| {
+        let assignments = Some(vec![replicas.iter().copied().map(BrokerId).collect()]);
+        let request =
+            CreateTopicRequest { topic_name: topic.to_owned(), assignments, ..CreateTopicRequest::default() };
+        metadata.call(&api::create_topic(&request)).await.unwrap();
+        write(&writer, topic, 0, b"before").await.unwrap();
+    };
+    for (topic, replicas) in [
+        ("leads", &[101, 102, 103][..]),
+        ("follows", &[102, 101, 103]),
+        ("pair", &[101, 102]),
+        ("alone", &[101]),
+    ] {
+        create_and_write(topic, replicas).await;
+    }
+    let is_in_sync = async |topic| {
+        metadata.call(&api::topic(topic)).await.unwrap().partitions[0].isr.contains(&BrokerId(101))
+    };
+
+    let frozen = volume.freeze().unwrap();
+    for topic in ["leads", "follows"] {
+        write(&writer, topic, 0, b"meanwhile").await.unwrap();
+        assert!(!is_in_sync(topic).await, "{topic}");
+    }
+    testkit::wait_until("the only follower takes over", DEADLINE, async || !is_in_sync("pair").await).await;
+    create_and_write("new", &[101, 102, 103]).await;
+    eventually("a producer learns of the disk", DEADLINE, async || {
+        let options =
+            ProducerOptions { delivery_timeout: Duration::from_secs(2), ..ProducerOptions::default() };
+        let written = write(&Producer::new(clients(port), options), "alone", 0, &vec![7; 900_000]).await;
+        let error = written.unwrap_err().to_string();
+        if error.contains("data_dir.hangs") { Ok(()) } else { Err(error) }
+    })
+    .await;
+    assert_eq!(read(port, "alone").await.unwrap(), [b"before".to_vec()].into());
+
+    drop(frozen);
+    write(&writer, "alone", 0, b"after").await.unwrap();
+    for (topic, records) in [("leads", 2), ("follows", 2), ("pair", 1), ("new", 1)] {
+        testkit::wait_until("the replica is in sync again", DEADLINE, async || is_in_sync(topic).await).await;
+        assert_eq!(read(port, topic).await.unwrap().len(), records);
+    }
     cluster.stop().await.unwrap();
 }
 

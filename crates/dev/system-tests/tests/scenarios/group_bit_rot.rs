@@ -25,7 +25,7 @@ async fn committed_offsets_survive_bit_rot() {
     let group = GroupView::new(kafka.clone(), GROUP);
     commit(&group, 7).await;
     let damaged = kafka.coordinator(GROUP).await.unwrap();
-    flip_a_bit(&cluster, damaged);
+    eventually("the segment has the batch", DEADLINE, async || flip_a_bit(&cluster, damaged)).await;
     let http = reqwest::Client::new();
     let url = cluster.config().brokers.iter().find(|config| config.id == damaged).unwrap().url.clone();
     eventually("bit rot is found and the log is repaired", DEADLINE, async || {
@@ -81,7 +81,7 @@ async fn storage_error(url: &str) -> Option<String> {
 }
 
 /// Changes a bit in the first batch of the offsets topic.
-fn flip_a_bit(cluster: &Cluster, broker: BrokerId) {
+fn flip_a_bit(cluster: &Cluster, broker: BrokerId) -> std::io::Result<()> {
     let config = cluster.config().brokers.iter().find(|config| config.id == broker).unwrap();
     let dirs = std::fs::read_dir(&config.data_dir).unwrap().map(|entry| entry.unwrap().path());
     let is_offsets_topic = |name: &str| name.starts_with(&format!("{OFFSETS_TOPIC}-0"));
@@ -90,7 +90,7 @@ fn flip_a_bit(cluster: &Cluster, broker: BrokerId) {
     let segment = dir.join("00000000000000000000.log");
     let file = std::fs::File::options().read(true).write(true).open(segment).unwrap();
     let mut byte = [0];
-    file.read_exact_at(&mut byte, 70).unwrap();
+    file.read_exact_at(&mut byte, 70)?;
     byte[0] ^= 1;
-    file.write_all_at(&byte, 70).unwrap();
+    file.write_all_at(&byte, 70)
 }

@@ -147,7 +147,16 @@ async fn the_scrubber_repairs_bit_rot_in_cold_data() {
     let leader = leader_of(&cluster, PartitionId(0)).await;
     let follower = cluster.config().brokers.iter().find(|config| config.id != leader).unwrap();
     let segment = dir_of_partition_0(&cluster, follower.id).join("00000000000000000000.log");
-    let written = std::fs::read(&segment).unwrap();
+    let (records, _) = read_at(&cluster, leader).await;
+    let written = eventually("the first segment is complete", DEADLINE, async || {
+        let bytes = std::fs::read(&segment).unwrap();
+        let end =
+            Batch::all(&bytes).map_while(Result::ok).last().ok_or("it is empty")?.header().next_offset().0;
+        let is_complete =
+            usize::try_from(end) == Ok(records) || segment.with_file_name(format!("{end:020}.log")).exists();
+        is_complete.then_some(bytes).ok_or("it lacks batches")
+    })
+    .await;
     flip_a_bit(&cluster, follower.id);
     let http = reqwest::Client::new();
     eventually("the damage is found and repaired", DEADLINE, async || {

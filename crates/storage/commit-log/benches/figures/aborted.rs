@@ -33,7 +33,7 @@ pub(crate) fn aborted(dir: &Path) -> BenchResult {
             let guard = log.transaction_guard(producer, TransactionVersion::V2);
             let mut builder = BatchBuilder::default().producer(producer).transactional();
             let batch = builder.record(0, None, Some(&[7; 100])).build(Offset(0))?;
-            log.append_guarded(&[batch.into()], EPOCH, Origin::Client, Some(&guard), 0)?.remove(0)?;
+            log.append_guarded(&batch.into(), EPOCH, Origin::Client, Some(&guard), 0)??;
         }
         for producer in ids() {
             let marker = TransactionMarker {

@@ -95,6 +95,9 @@ pub trait DiskFile: Debug + Send + Sync {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Advises the operating system to start writing a range. The next sync still reports errors.
+    fn start_write_back(&self, _range: Range<u64>) {}
+
     /// Advises the operating system to remove synced bytes from the page cache.
     fn release_cache(&self, _range: Range<u64>) {}
 

@@ -189,6 +189,19 @@ impl DiskFile for RealFile {
         }
     }
 
+    #[cfg(target_os = "linux")]
+    #[expect(unsafe_code, reason = "`nix` has no function for this call")]
+    fn start_write_back(&self, range: std::ops::Range<u64>) {
+        use std::os::fd::AsRawFd as _;
+
+        use nix::libc::{SYNC_FILE_RANGE_WRITE, sync_file_range};
+        // The flags that wait would consume a write error, which the next sync must report.
+        if let (Ok(start), Ok(len @ 1..)) = (range.start.try_into(), (range.end - range.start).try_into()) {
+            // SAFETY: The descriptor is open, and the call takes only numbers.
+            let _ = unsafe { sync_file_range(self.0.as_raw_fd(), start, len, SYNC_FILE_RANGE_WRITE) };
+        }
+    }
+
     fn as_file(&self) -> Option<&File> {
         Some(&self.0)
     }

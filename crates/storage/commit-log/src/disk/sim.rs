@@ -33,6 +33,7 @@ const SECTOR_BYTES: usize = 512;
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
     interruption: Arc<Mutex<Option<Interruption>>>,
+    check: Option<fn()>,
 }
 
 /// A function that runs before the call with this number.
@@ -131,6 +132,12 @@ impl SimDisk {
         Self { state: Arc::new(Mutex::new(self.lock().clone())), ..Self::default() }
     }
 
+    /// Returns a clone that runs `check` before each call to it or to its files.
+    #[must_use]
+    pub fn with_check(&self, check: fn()) -> Self {
+        Self { check: Some(check), ..self.clone() }
+    }
+
     /// Returns the number of calls, including reads.
     pub fn calls(&self) -> u64 {
         self.lock().calls
@@ -216,6 +223,9 @@ impl SimDisk {
 
     /// Counts a call and returns its injected error, if there is one.
     fn call(&self) -> (MutexGuard<'_, State>, io::Result<()>) {
+        if let Some(check) = self.check {
+            check();
+        }
         let calls = self.calls();
         let due = self.interruption().take_if(|interruption| interruption.0 <= calls);
         if let Some(Interruption(_, meanwhile)) = due {

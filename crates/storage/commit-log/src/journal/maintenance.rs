@@ -8,13 +8,16 @@
 use std::{
     collections::BTreeSet,
     io::{self, IoSlice},
-    sync::Arc,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use common::{CollectTree, Mutant};
 
 use super::{
-    Journal, LogId,
+    Journal,
     format::FileName,
     state::{JournalState, SealedFile, lock},
 };
@@ -32,11 +35,11 @@ pub struct JournalCheckpoint {
     files: BTreeSet<FileName>,
     /// Entries of later rounds are not in these files.
     round: u64,
-    logs: Vec<(LogId, Arc<JobContext>)>,
+    logs: Vec<Arc<JobContext>>,
     /// Number of logs whose separate sync was attempted.
-    attempted: usize,
+    attempted: AtomicUsize,
     /// The logs for which it failed, or which were dropped and may have another path now.
-    unsynced: Vec<(LogId, Arc<JobContext>)>,
+    unsynced: Mutex<Vec<Arc<JobContext>>>,
 }
 
 impl JournalState {
@@ -110,12 +113,19 @@ impl Journal {
         files.first()?;
         let round = state.round;
         state.round += 1;
-        let mut logs: Vec<_> = state.dirty.iter().map(|(id, (log, _))| (*id, Arc::clone(log))).collect();
+        let mut logs: Vec<_> = state.dirty.values().map(|(log, _)| Arc::clone(log)).collect();
         if Mutant::ReuseJournalEarly.is_active() {
             logs.clear();
         }
         let journal = Arc::clone(self);
-        Some(JournalCheckpoint { journal, files, round, logs, attempted: 0, unsynced: Vec::new() })
+        Some(JournalCheckpoint {
+            journal,
+            files,
+            round,
+            logs,
+            attempted: AtomicUsize::new(0),
+            unsynced: Mutex::default(),
+        })
     }
 
     /// Refuses further groups, and removes all files that no log has to replay.
@@ -183,16 +193,15 @@ impl JournalCheckpoint {
     }
 
     /// Syncs one log, so that the caller can set the pace. Returns `false` if only
-    /// [`finish`](Self::finish) remains.
-    pub fn step(&mut self) -> bool {
+    /// [`finish`](Self::finish) remains. Several threads can call this at the same time.
+    pub fn step(&self) -> bool {
         self.logs.len() <= self.journal.options.separate_syncs_max && self.sync_next()
     }
 
-    fn sync_next(&mut self) -> bool {
-        let Some((id, log)) = self.logs.get(self.attempted) else { return false };
-        self.attempted += 1;
+    fn sync_next(&self) -> bool {
+        let Some(log) = self.logs.get(self.attempted.fetch_add(1, Ordering::Relaxed)) else { return false };
         if !log.sync_for_journal() {
-            self.unsynced.push((*id, Arc::clone(log)));
+            lock(&self.unsynced).push(Arc::clone(log));
         }
         true
     }
@@ -201,17 +210,22 @@ impl JournalCheckpoint {
     ///
     /// # Errors
     /// Returns an error if the files of the journal cannot be read or renamed.
-    pub fn finish(mut self) -> Result<(), DiskError> {
+    pub fn finish(self) -> Result<(), DiskError> {
         while self.step() {}
-        if self.attempted < self.logs.len() || self.unsynced.iter().any(|(_, log)| !log.is_in_doubt()) {
+        let remaining = self.logs.get(self.attempted.load(Ordering::Relaxed)..).unwrap_or_default();
+        for log in remaining {
+            // After an error, the log needs a replay.
+            let _ = log.write_queued();
+        }
+        if !remaining.is_empty() || lock(&self.unsynced).iter().any(|log| !log.needs_replay()) {
             if self.journal.sync_file_system(self.round) {
-                self.unsynced.clear();
+                lock(&self.unsynced).clear();
             } else {
                 // The error can belong to any file. Separate syncs show which logs are affected.
                 while self.sync_next() {}
             }
         }
-        self.unsynced.iter().for_each(|(_, log)| log.set_in_doubt());
+        lock(&self.unsynced).iter().filter(|log| !log.needs_replay()).for_each(|log| log.set_in_doubt());
         self.journal.pin_logs_in_doubt()?;
         self.journal.state().dirty.retain(|_, (_, round)| *round > self.round);
         self.journal.free(&self.files)

@@ -75,14 +75,16 @@ impl Journal {
 
     /// Stops waiting for deleted logs. `existing` must contain all logs of the data directory.
     pub fn forget_deleted(&self, existing: &BTreeSet<LogId>) {
-        self.state().pending.retain(|log, _| existing.contains(log));
+        let mut state = self.state();
+        state.pending.retain(|log, _| existing.contains(log));
+        state.in_doubt.retain(|log| existing.contains(log));
     }
 
-    /// Makes the entries of logs pending whose segments may have lost them after a failed sync.
+    /// Makes the entries of logs pending whose segments may lack them after a failed write or sync.
     pub(super) fn pin_logs_in_doubt(&self) -> Result<(), DiskError> {
         let _scanning = lock(&self.scanning);
         let state = self.state();
-        let in_doubt = state.dirty.iter().filter(|(_, (log, _))| log.is_in_doubt());
+        let in_doubt = state.dirty.iter().filter(|(_, (log, _))| log.needs_replay());
         let mut logs: BTreeSet<LogId> = in_doubt.map(|(id, _)| *id).collect_tree();
         let mut names: Vec<_> = state.sealed.keys().copied().collect();
         names.extend(state.active.as_ref().map(|active| active.name));
@@ -94,8 +96,12 @@ impl Journal {
         let scan = self.scan(&names)?;
         let mut state = self.state();
         // A log may have been opened again meanwhile.
-        logs.retain(|id| state.dirty.get(id).is_some_and(|(log, _)| log.is_in_doubt()));
-        state.dirty.retain(|id, _| !logs.contains(id));
+        logs.retain(|id| state.dirty.get(id).is_some_and(|(log, _)| log.needs_replay()));
+        for id in &logs {
+            if state.dirty.remove(id).is_some_and(|(log, _)| log.is_in_doubt()) {
+                state.in_doubt.insert(*id);
+            }
+        }
         for stored in scan.entries.into_iter().filter(|stored| logs.contains(&stored.entry.log)) {
             state.pending.entry(stored.entry.log).or_default().push(stored);
         }
@@ -113,9 +119,10 @@ impl JournalLink {
         journal.load()?;
         let previous = journal.state().dirty.get(&self.log).map(|(log, _)| Arc::clone(log));
         if let Some(previous) = previous {
+            previous.discard_writes();
             // Linux reports an error to only one sync, so no checkpoint may sync these files later.
             previous.sync_for_journal();
-            if previous.is_in_doubt() {
+            if previous.needs_replay() {
                 journal.pin_logs_in_doubt()?;
             }
         }
@@ -139,15 +146,14 @@ impl JournalLink {
 
     /// Whether the log has pending entries because a sync of this process has failed.
     pub(crate) fn follows_failed_sync(&self) -> bool {
-        let state = self.journal.state();
-        let last = state.pending.get(&self.log).and_then(|entries| entries.last());
-        last.is_some_and(|stored| state.sealed.get(&stored.file) != Some(&SealedFile::Inherited))
+        self.journal.state().in_doubt.contains(&self.log)
     }
 
     /// Notes that the recovery of the log has made all its entries obsolete.
     pub(crate) fn release(&self) {
         let mut state = self.journal.state();
         state.pending.remove(&self.log);
+        state.in_doubt.remove(&self.log);
         state.dirty.remove(&self.log);
     }
 }

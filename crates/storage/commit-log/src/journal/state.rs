@@ -4,7 +4,7 @@
 //! *sealed*. A checkpoint turns sealed files into spare ones.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -97,6 +97,8 @@ pub(super) struct JournalState {
     pub(super) dirty: BTreeMap<LogId, (Arc<JobContext>, u64)>,
     /// The entries of logs that must be opened before their files can be freed.
     pub(super) pending: BTreeMap<LogId, Vec<StoredEntry>>,
+    /// Those of them whose page cache may differ from the disk.
+    pub(super) in_doubt: BTreeSet<LogId>,
     /// A file that was opened before the first entry. `syncfs` reports all errors since then.
     pub(super) witness: Option<Arc<dyn DiskFile>>,
     /// The last round that may have a write whose error a failed `syncfs` has already reported.

@@ -1,7 +1,7 @@
 //! Writes the flushes of many logs as one group, with one write and one sync.
 //!
 //! A failed write or sync is never retried, and its file is never written again. The batches are
-//! still in the segments, so their logs can sync those instead.
+//! still in their logs, which can sync their own files instead.
 
 use std::{io, sync::Arc};
 
@@ -12,16 +12,20 @@ use super::{
     format::{FileName, GroupHeader, GroupNumber, group_bytes},
     state::{ActiveFile, SealedFile},
 };
-use crate::{FlushJob, FlushResult, JournalFlush, disk::DiskFile, error::DiskError};
+use crate::{FlushJob, FlushResult, disk::DiskFile, error::DiskError, log::UncachedBatches};
 
 /// Collects flushes. A journal must have only one, which is used for all its groups.
 #[derive(Debug)]
 pub struct Group {
-    journal: Arc<Journal>,
-    jobs: Vec<(LogId, FlushJob)>,
-    entries: Vec<Entry>,
-    batches: Vec<u8>,
+    pub(crate) journal: Arc<Journal>,
+    pub(crate) jobs: Vec<(LogId, FlushJob)>,
+    /// They get their checksums when the group is written.
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) batches: Vec<u8>,
+    pub(crate) uncached: Vec<UncachedBatches>,
     encoded: Vec<u8>,
+    /// The bytes that the last group has left in its file.
+    room: usize,
 }
 
 /// A group that is not synced yet.
@@ -38,28 +42,24 @@ pub struct WrittenGroup<'a> {
 
 impl Group {
     pub fn new(journal: Arc<Journal>) -> Self {
-        Self { journal, jobs: Vec::new(), entries: Vec::new(), batches: Vec::new(), encoded: Vec::new() }
+        Self {
+            journal,
+            jobs: Vec::new(),
+            entries: Vec::new(),
+            batches: Vec::new(),
+            uncached: Vec::new(),
+            encoded: Vec::new(),
+            room: 0,
+        }
     }
 
     /// Whether the group should be written before more flushes are added.
     pub fn is_full(&self) -> bool {
-        group_bytes(self.entries.len(), self.batches.len()) >= self.journal.options.file_bytes / 3
-    }
-
-    /// Adds the flush of a log that uses this journal. Reads batches that are not in memory.
-    ///
-    /// # Errors
-    /// Returns an error if that read fails. The flush is then canceled.
-    pub fn add(&mut self, flush: JournalFlush) -> Result<(), DiskError> {
-        let entries = self.entries.len();
-        let bytes = self.batches.len();
-        let copied = flush.copy_to(&mut self.entries, &mut self.batches);
-        if copied.is_err() {
-            self.entries.truncate(entries);
-            self.batches.truncate(bytes);
-        }
-        self.jobs.push(copied?);
-        Ok(())
+        let file_bytes = self.journal.options.file_bytes;
+        let room = if self.room >= file_bytes / 2 { self.room } else { file_bytes };
+        // The largest flush must still fit, with its entries.
+        let needed = group_bytes(self.entries.len(), self.batches.len()) + file_bytes / 16;
+        needed as u64 + self.journal.flush_bytes_max() >= room as u64
     }
 
     /// Writes the group, which is empty afterwards. Returns `None` if it was empty or the journal
@@ -67,7 +67,15 @@ impl Group {
     pub fn write(&mut self) -> Result<Option<WrittenGroup<'_>>, DiskError> {
         let journal = &*self.journal;
         let jobs = std::mem::take(&mut self.jobs);
-        let entries = std::mem::take(&mut self.entries);
+        let mut entries = std::mem::take(&mut self.entries);
+        self.jobs.reserve(jobs.len());
+        self.entries.reserve(entries.len());
+        let read = self.uncached.drain(..).try_for_each(|it| it.read_into(&mut self.batches));
+        read.inspect_err(|_| self.batches.clear())?;
+        let mut rest = self.batches.as_slice();
+        for entry in &mut entries {
+            entry.crc = crc_fast::crc32_iscsi(rest.split_off(..entry.bytes as usize).unwrap_or_default());
+        }
         let bytes =
             group_bytes(entries.len(), self.batches.len()).next_multiple_of(journal.options.block_bytes);
         let Some((place, number)) = journal.reserve(&jobs, bytes) else {
@@ -75,6 +83,7 @@ impl Group {
             return Ok(None);
         };
         let ActiveFile { name, file, used_bytes } = place;
+        self.room = journal.options.file_bytes - used_bytes - bytes;
         GroupHeader { number, bytes, entries }.encode(name.salt, &self.batches, &mut self.encoded);
         self.batches.clear();
         let file = file

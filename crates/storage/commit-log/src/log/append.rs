@@ -1,6 +1,4 @@
-//! Appends batches: validates each one, assigns its offsets, and writes all of them together.
-
-use std::io::IoSlice;
+//! Appends batches: validates each one, assigns its offsets, and queues its write.
 
 use bytes::Bytes;
 use common::{LeaderEpoch, Offset};
@@ -11,9 +9,9 @@ use record_batch::{
 
 use super::{Log, TransactionGuard, consistency::is_compacted, recovery_point::Snapshot, tail::EncodedBatch};
 use crate::{
-    checkpoint::{State, encode_derived},
+    checkpoint::encode_derived,
     derived::{Admission, BatchSummary, EpochLink, ProducerError, TransactionVersion},
-    error::{DiskError, LogError},
+    error::LogError,
     options::LogOptions,
     segment::{OwnerTag, Segment},
 };
@@ -126,23 +124,14 @@ pub enum ReplicaError {
     Log(#[from] LogError),
 }
 
-/// Batches with assigned offsets that are not written yet.
-#[derive(Debug, Default)]
-struct StagedBatches {
-    batches: Vec<EncodedBatch>,
-    /// Whether the cache may keep the buffer of the batches.
-    is_shared: bool,
-}
-
 impl Log {
     /// Appends batches as the leader of `epoch`. Each batch is accepted or rejected individually.
     /// The results are in the order of the batches. `now` is the wall clock.
     ///
-    /// Accepted batches are written but not durable. See [`Log::acknowledged`].
+    /// Accepted batches are only in memory. See [`Log::acknowledged`].
     ///
     /// # Errors
-    /// Returns an error if the log is fenced. In that case, any of the batches may have been
-    /// written.
+    /// Returns an error if the log is fenced.
     pub fn append(
         &mut self,
         batches: &[Bytes],
@@ -150,44 +139,37 @@ impl Log {
         origin: Origin,
         now: impl Into<LeaderTime>,
     ) -> Result<Vec<Result<AppendedBatch, RejectedBatch>>, LogError> {
-        self.append_guarded(batches, epoch, origin, None, now)
+        let now = now.into();
+        batches.iter().map(|batch| self.append_guarded(batch, epoch, origin, None, now)).collect()
     }
 
-    /// Appends batches like [`Log::append`]. With a valid `guard`, they can begin a transaction.
+    /// Appends one batch like [`Log::append`]. With a valid `guard`, it can begin a transaction.
     ///
     /// # Errors
-    /// Returns the same errors as [`Log::append`].
+    /// Returns an error if the log is fenced. The batch is then not in the log.
     pub fn append_guarded(
         &mut self,
-        batches: &[Bytes],
+        batch: &Bytes,
         epoch: LeaderEpoch,
         origin: Origin,
         guard: Option<&TransactionGuard>,
         now: impl Into<LeaderTime>,
-    ) -> Result<Vec<Result<AppendedBatch, RejectedBatch>>, LogError> {
-        let now = now.into();
+    ) -> Result<Result<AppendedBatch, RejectedBatch>, LogError> {
         self.begin_changes()?;
-        let mut staged = StagedBatches::default();
-        let mut results = Vec::with_capacity(batches.len());
-        for bytes in batches {
-            results.push(match self.prepare_batch(bytes, epoch, origin, guard, now) {
-                Ok(PreparedBatch::Known(appended)) => Ok(appended),
-                Ok(PreparedBatch::New(applied)) => {
-                    self.stage(&mut staged, &applied, bytes)?;
-                    let header = &applied.header;
-                    let stamped = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
-                    Ok(AppendedBatch {
-                        base_offset: header.base_offset,
-                        last_offset: header.last_offset(),
-                        log_append_time_ms: if stamped { header.max_timestamp_ms } else { -1 },
-                        duplicate: false,
-                    })
+        Ok(self.prepare_batch(batch, epoch, origin, guard, now.into()).map(|prepared| match prepared {
+            PreparedBatch::Known(appended) => appended,
+            PreparedBatch::New(applied) => {
+                let header = &applied.header;
+                self.push_batch(&applied, stored(header, batch));
+                let stamped = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
+                AppendedBatch {
+                    base_offset: header.base_offset,
+                    last_offset: header.last_offset(),
+                    log_append_time_ms: if stamped { header.max_timestamp_ms } else { -1 },
+                    duplicate: false,
                 }
-                Err(refused) => Err(refused),
-            });
-        }
-        self.write(staged)?;
-        Ok(results)
+            }
+        }))
     }
 
     /// Appends batches that a follower fetched, exactly as the leader stored them. A truncated
@@ -204,7 +186,7 @@ impl Log {
         let mut batches = Vec::new();
         let mut lacks_batches = false;
         let begins_at = self.begins_within(records);
-        let mut end = begins_at.unwrap_or_else(|| self.end_of_segments());
+        let mut end = begins_at.unwrap_or_else(|| self.log_end());
         let mut latest = self.latest_epoch();
         for batch in Batch::all(records) {
             let batch = match batch {
@@ -233,54 +215,32 @@ impl Log {
         self.begin_changes()?;
         if lacks_batches && !self.was_ever_compacted() {
             // A repair must know that aborted transactions may be gone, under any later policy.
-            self.finish_swap()?;
-            self.set_cleaned(self.compaction.cleaned)?;
+            self.mark_compacted(end);
         }
-        let mut staged = StagedBatches { batches: Vec::with_capacity(batches.len()), is_shared };
-        for (applied, bytes) in &batches {
-            self.stage(&mut staged, applied, bytes)?;
+        let has_large = batches.iter().any(|(_, bytes)| keeps_buffer(bytes));
+        for (applied, bytes) in batches {
+            let head = if is_shared || keeps_buffer(&bytes) { bytes } else { Bytes::copy_from_slice(&bytes) };
+            self.push_batch(
+                &applied,
+                EncodedBatch { end: applied.header.next_offset(), head, body: Bytes::new() },
+            );
         }
-        self.write(staged)?;
         // The cache would keep the leader's whole response in memory. Few consumers read from a
         // follower, so a copy is not worth its time.
-        if batches.iter().any(|(_, bytes)| keeps_buffer(bytes)) {
+        if has_large {
             self.tail.clear();
         }
         Ok(self.log_end())
     }
 
     /// Returns the first batch's base offset if this log is empty and its end offset falls within
-    /// that batch.
-    fn begins_within(&self, records: &Bytes) -> Option<Offset> {
-        let end = self.end_of_segments();
+    /// that batch. Only then does [`Log::append_replicated`] block.
+    pub fn begins_within(&self, records: &Bytes) -> Option<Offset> {
+        let end = self.log_end();
         let (first, _) = Batch::split_first(records).ok()?;
         let header = first.header();
         let is_within = header.base_offset < end && end < header.next_offset();
         (self.log_start() == end && is_within).then_some(header.base_offset)
-    }
-
-    /// Removes the clean-shutdown mark before the first change, so that a crash is detected.
-    pub(super) fn begin_changes(&mut self) -> Result<(), LogError> {
-        self.context.check()?;
-        if self.clean {
-            self.change_checkpoint(|next| next.state = State::Open)?;
-            self.clean = false;
-        }
-        Ok(())
-    }
-
-    /// Creates the index file of a growing segment, so that no append has to wait for that. Call
-    /// this method regularly, on a thread that may block. If it fails, the log is fenced.
-    pub fn prepare_index(&mut self) -> Result<(), LogError> {
-        let is_writable = self.fence().is_none();
-        let Some(active) = self.segments.last_mut().filter(|_| is_writable) else { return Ok(()) };
-        active.create_frames_early(&self.files).map_err(|error| self.context.fence(error).into())
-    }
-
-    /// Returns the offset after the last staged batch.
-    fn end_of_segments(&self) -> Offset {
-        let end = self.log_end();
-        self.segments.last().map_or(end, |segment| segment.end.max(end))
     }
 
     fn prepare_batch(
@@ -309,7 +269,7 @@ impl Log {
             return Ok(PreparedBatch::Known(known));
         }
         let header = &mut applied.header;
-        header.base_offset = self.end_of_segments();
+        header.base_offset = self.log_end();
         header.leader_epoch = epoch;
         header.check_offsets().map_err(InvalidBatch::from)?;
         if origin.is_client() && rules.timestamp_type == TimestampType::LogAppendTime {
@@ -355,33 +315,25 @@ impl Log {
         Ok(None)
     }
 
-    /// Adds a batch to the last segment in memory. After this, the batch must be written.
-    fn stage(
-        &mut self,
-        staged: &mut StagedBatches,
-        applied: &BatchSummary,
-        bytes: &Bytes,
-    ) -> Result<(), LogError> {
+    /// Adds a batch to the last segment.
+    fn push_batch(&mut self, applied: &BatchSummary, batch: EncodedBatch) {
         let header = &applied.header;
         if !self.fits_last_segment(header) {
-            self.write(std::mem::take(staged))?;
-            self.roll(self.next_base(header))?;
+            self.roll(self.next_base(header));
         }
-        self.mark_new_segment(header)?;
-        let is_predictable = self.end_of_segments() == header.base_offset
+        self.mark_new_segment(header);
+        let is_predictable = self.log_end() == header.base_offset
             && self.derived.epochs.predict(header.base_offset) == Some(header.leader_epoch);
-        if !is_predictable || is_compacted(header) {
-            self.flush.require_frames_until(header.next_offset());
-        }
-        let head = header.encode();
-        let files = &self.files;
         if let Some(active) = self.segments.last_mut() {
             if active.is_empty() {
                 active.link = EpochLink::after(self.derived.epochs.latest());
                 active.owner = self.journal.as_ref().and_then(|journal| OwnerTag::of(journal.link.log));
             }
-            active.push(&head, header);
-            active.trim_tail(files).map_err(|error| self.context.fence(error))?;
+            active.queue_batch(&self.context.writes, header, &batch.head, &batch.body);
+            if !is_predictable || is_compacted(header) {
+                active.queue_frames(&self.context.writes, 0);
+                self.flush.require_frames_until(header.next_offset());
+            }
         }
         if header.max_timestamp_ms >= 0 {
             self.active_since_ms.get_or_insert(header.max_timestamp_ms);
@@ -392,19 +344,16 @@ impl Log {
             (None, _) => {}
         }
         self.derived.apply(applied);
-        staged.batches.push(if staged.is_shared && bytes.starts_with(&head) {
-            EncodedBatch { end: header.next_offset(), head: bytes.clone(), body: Bytes::new() }
-        } else {
-            stored(header, head, bytes)
-        });
-        Ok(())
+        self.positions.advance_end(batch.end);
+        self.recovery.appended(batch.len());
+        self.tail.push(batch);
     }
 
     /// Returns the base offset for a new segment that begins with this batch. This is normally the
     /// log end offset, so that a gap between segments always indicates loss. If the batch is too
     /// far past the log end, returns the batch's own base offset.
     fn next_base(&self, header: &BatchHeader) -> Offset {
-        let end = self.end_of_segments();
+        let end = self.log_end();
         if i32::try_from(header.last_offset() - end).is_ok() { end } else { header.base_offset }
     }
 
@@ -431,63 +380,20 @@ impl Log {
         header.max_timestamp_ms.saturating_sub(since) <= segment_ms
     }
 
-    fn write(&mut self, staged: StagedBatches) -> Result<(), LogError> {
-        let Some(last) = staged.batches.last() else { return Ok(()) };
-        let end = last.end;
-        let file = self.active_file()?;
-        let pieces = staged.batches.iter().flat_map(|batch| [&batch.head, &batch.body]);
-        let mut parts: Vec<IoSlice<'_>> =
-            pieces.filter(|piece| !piece.is_empty()).map(|piece| IoSlice::new(piece)).collect();
-        self.context.check()?;
-        file.append(&mut parts)
-            // Build the path only on error, because building it costs as much as a small write.
-            .map_err(|source| DiskError::during("append to", &self.active_path())(source))
-            .map_err(|error| self.context.fence(error))?;
-        self.positions.advance_end(end);
-        for batch in staged.batches {
-            self.recovery.appended(batch.len());
-            self.tail.push(batch);
-        }
-        Ok(())
-    }
-
-    fn active_path(&self) -> std::path::PathBuf {
-        self.segments.last().map(Segment::log_path).unwrap_or_default()
-    }
-
-    /// Returns the file of the last segment.
-    fn active_file(&mut self) -> Result<std::sync::Arc<dyn crate::disk::DiskFile>, LogError> {
-        if let Some(held) = &self.active {
-            return Ok(std::sync::Arc::clone(held.file()));
-        }
-        let path = self.active_path();
-        let file =
-            self.fence_on_error(|| self.files.open(&path).map_err(DiskError::during("open", &path)))?;
-        self.active = self.files.hold(&file);
-        Ok(file)
-    }
-
     /// Begins a new segment. It becomes durable with the next flush.
-    pub(super) fn roll(&mut self, base: Offset) -> Result<(), LogError> {
-        let files = &self.files;
+    pub(super) fn roll(&mut self, base: Offset) {
         if let Some(full) = self.segments.last_mut() {
-            full.store_frames(files, 0).map_err(|error| self.context.fence(error))?;
+            full.queue_frames(&self.context.writes, 0);
             full.release_memory();
-            self.flush.roll_round = Some(files.round());
+            self.flush.roll_round = Some(self.files.round());
         }
-        let segment = Segment::empty(self.dir.clone(), base);
-        let path = segment.log_path();
-        let file =
-            self.fence_on_error(|| self.files.create(&path).map_err(DiskError::during("create", &path)))?;
-        self.active = self.files.hold(&file);
         self.active_since_ms = None;
-        self.segments.push(segment);
+        self.segments.push(Segment::queued(self.dir.clone(), base, &self.context.writes));
         let pending_bytes: usize = self.snapshots.pending.iter().map(|snapshot| snapshot.derived.len()).sum();
         if pending_bytes < PENDING_SNAPSHOT_BYTES_MAX {
             self.snapshots.pending.push(Snapshot { base, derived: encode_derived(&self.derived).into() });
         }
         self.flush.dir_changed();
-        Ok(())
     }
 }
 
@@ -496,15 +402,13 @@ enum PreparedBatch {
     Known(AppendedBatch),
 }
 
-fn stored(header: &BatchHeader, head: [u8; HEADER_BYTES], bytes: &Bytes) -> EncodedBatch {
-    let body = bytes.slice(HEADER_BYTES.min(bytes.len())..);
+fn stored(header: &BatchHeader, bytes: &Bytes) -> EncodedBatch {
+    let head = header.encode();
+    let body = bytes.get(HEADER_BYTES..).unwrap_or_default();
     let end = header.next_offset();
     if keeps_buffer(bytes) {
-        EncodedBatch { end, head: Bytes::copy_from_slice(&head), body }
+        EncodedBatch { end, head: Bytes::copy_from_slice(&head), body: bytes.slice_ref(body) }
     } else {
-        let mut whole = Vec::with_capacity(HEADER_BYTES + body.len());
-        whole.extend_from_slice(&head);
-        whole.extend_from_slice(&body);
-        EncodedBatch { end, head: whole.into(), body: Bytes::new() }
+        EncodedBatch { end, head: [&head, body].concat().into(), body: Bytes::new() }
     }
 }

@@ -144,13 +144,28 @@ pub struct CompactionStep {
 }
 
 impl CompactionStep {
-    /// Makes the step obsolete. [`Log::start_swap`] then only removes its files.
+    /// Makes the step obsolete. [`Log::start_swap`] then queues the removal of its files.
     pub fn cancel(&mut self) {
         self.truncations = None;
     }
 }
 
 impl CompactionJob {
+    /// Returns the job if the dirty ratio or the maximum lag requires it. Reads indexes.
+    pub fn if_due(self) -> Result<Option<Self>, LogError> {
+        if dirty_ratio(&self.segments, self.first_dirty) >= Some(self.settings.min_dirty_ratio) {
+            return Ok(Some(self));
+        }
+        let Some(now_ms) = self.now_ms else { return Ok(None) };
+        for segment in self.segments.iter().filter(|segment| segment.end > self.first_dirty) {
+            let since_ms = segment.first_timestamp_ms(&self.context.files)?;
+            if since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) > self.settings.max_lag_ms) {
+                return Ok(Some(self));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the offset from which the job changes no record.
     pub fn end(&self) -> Offset {
         self.segments.last().map_or(self.first_dirty, |segment| segment.end)
@@ -183,6 +198,8 @@ impl CompactionJob {
 
     fn step(&mut self) -> Result<CompactionStep, LogError> {
         self.context.check()?;
+        // The removal of an obsolete step's files must not hit the new ones.
+        self.context.write_queued()?;
         let mut cleaner = match self.cleaner.take() {
             Some(cleaner) => cleaner,
             None => self.collect_keys()?,
@@ -327,6 +344,14 @@ impl CompactionJob {
     }
 }
 
+/// Returns the fraction of the bytes that is not compacted. `None` if all are compacted.
+#[allow(clippy::cast_precision_loss, reason = "the ratio does not have to be exact")]
+fn dirty_ratio(segments: &[Segment], first_dirty: Offset) -> Option<f64> {
+    let size = |segment: &Segment| u64::from(segment.size);
+    let dirty: u64 = segments.iter().filter(|segment| segment.end > first_dirty).map(size).sum();
+    (dirty > 0).then(|| dirty as f64 / segments.iter().map(size).sum::<u64>() as f64)
+}
+
 /// Returns the error for a batch that the broker [lacks the memory](lacks_memory) to compact.
 fn paused(segment: &Segment, error: &BatchError) -> LogError {
     let reason = format!("{error}; compaction continues when the broker has a higher memory limit");
@@ -397,9 +422,20 @@ impl Log {
         now_ms: impl Into<Option<i64>>,
         high_watermark: Offset,
     ) -> Result<Option<CompactionJob>, LogError> {
-        let now_ms = now_ms.into();
         self.finish_swap()?;
-        if self.compaction.is_running() || !self.missing.is_empty() {
+        self.propose_compaction(settings, now_ms.into(), high_watermark)?
+            .map_or(Ok(None), CompactionJob::if_due)
+    }
+
+    /// The part of [`Log::plan_compaction`] without I/O. Call [`CompactionJob::if_due`] next.
+    pub fn propose_compaction(
+        &mut self,
+        settings: &CompactionOptions,
+        now_ms: Option<i64>,
+        high_watermark: Offset,
+    ) -> Result<Option<CompactionJob>, LogError> {
+        self.context.check()?;
+        if self.swap.is_some() || self.compaction.is_running() || !self.missing.is_empty() {
             return Ok(None);
         }
         let checkpoint = self.context.checkpoint.current();
@@ -421,7 +457,10 @@ impl Log {
             .collect();
         let first_dirty =
             self.compacted_until().max(self.segments.first().map_or(Offset(0), |first| first.base));
-        if !self.is_due(&segments, first_dirty, settings, now_ms)? {
+        let has_max_lag = settings.max_lag_ms < i64::MAX;
+        if !dirty_ratio(&segments, first_dirty)
+            .is_some_and(|ratio| ratio >= settings.min_dirty_ratio || has_max_lag)
+        {
             return Ok(None);
         }
         let running = Arc::new(());
@@ -445,33 +484,6 @@ impl Log {
         }))
     }
 
-    fn is_due(
-        &self,
-        segments: &[Segment],
-        first_dirty: Offset,
-        settings: &CompactionOptions,
-        now_ms: Option<i64>,
-    ) -> Result<bool, LogError> {
-        let mut clean = 0_u64;
-        let mut dirty = 0_u64;
-        let mut exceeds_max_lag = false;
-        for segment in segments {
-            if segment.end <= first_dirty {
-                clean += u64::from(segment.size);
-                continue;
-            }
-            dirty += u64::from(segment.size);
-            if let Some(now_ms) = now_ms.filter(|_| settings.max_lag_ms < i64::MAX) {
-                let since_ms = segment.first_timestamp_ms(&self.files)?;
-                exceeds_max_lag |=
-                    since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) > settings.max_lag_ms);
-            }
-        }
-        #[allow(clippy::cast_precision_loss, reason = "the ratio does not have to be exact")]
-        let ratio = dirty as f64 / (clean + dirty).max(1) as f64;
-        Ok(dirty > 0 && (ratio >= settings.min_dirty_ratio || exceeds_max_lag))
-    }
-
     /// Creates a job that installs a compaction step. Returns `None` if the log has changed in the
     /// meantime, making the step obsolete.
     pub fn start_swap(&mut self, step: CompactionStep) -> Result<Option<SwapJob>, LogError> {
@@ -483,7 +495,8 @@ impl Log {
             job = self.plan_swap(SegmentSwap { old, new: new.iter().cloned().collect(), step })?;
         }
         if let Some(new) = new.filter(|_| job.is_none()) {
-            self.fence_on_error(|| new.remove_new(&self.files))?;
+            self.context.check()?;
+            self.queue_change(move |context| new.remove_new(&context.files));
         }
         Ok(job)
     }
@@ -492,7 +505,18 @@ impl Log {
     pub fn install_compacted(&mut self, step: CompactionStep) -> Result<bool, LogError> {
         let installed = self.start_swap(step)?.is_some();
         self.finish_swap()?;
+        self.context.write_queued()?;
         Ok(installed)
+    }
+
+    /// Notes that another log has compacted the batches that are appended next, up to `end`.
+    pub(super) fn mark_compacted(&mut self, end: Offset) {
+        self.compaction.was_ever_compacted = true;
+        self.queue_change(|context| {
+            context.checkpoint.write(|next| next.cleaned = Some(next.cleaned.unwrap_or_default()))
+        });
+        // The journal would make the batches durable without the mark.
+        self.flush.direct_end = end;
     }
 
     /// Stores the offset up to which the log was compacted.

@@ -8,11 +8,12 @@ use std::{
     ops::Range,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
 };
 
+use common::Mutant;
 use common::Offset;
 
 use super::state::JobContext;
@@ -45,36 +46,23 @@ struct UnsyncedSegment {
     base: Offset,
     bytes: Range<u32>,
     with_frames: bool,
-    /// The file through which the first of these bytes were written, if the log held it open.
-    file: Option<Weak<dyn DiskFile>>,
 }
 
 impl UnsyncedFiles {
     /// Adds the batches of `segment` that are not durable yet.
-    pub(super) fn add(&mut self, segment: &Segment, with_frames: bool, file: Option<&Arc<dyn DiskFile>>) {
+    pub(super) fn add(&mut self, segment: &Segment, with_frames: bool) {
         if let Some(known) = self.segments.iter_mut().rfind(|known| known.base == segment.base) {
             known.bytes.end = segment.size;
             known.with_frames |= with_frames;
             return;
         }
         let bytes = segment.synced..segment.size;
-        let file = file.map(Arc::downgrade);
         self.segments.reserve_exact(1);
-        self.segments.push(UnsyncedSegment { base: segment.base, bytes, with_frames, file });
+        self.segments.push(UnsyncedSegment { base: segment.base, bytes, with_frames });
     }
 
     pub(super) fn contains(&self, base: Offset) -> bool {
         self.segments.iter().any(|segment| segment.base == base)
-    }
-}
-
-/// Marks the context of a log when the log is dropped.
-#[derive(Debug)]
-pub(super) struct DropMark(pub(super) Arc<JobContext>);
-
-impl Drop for DropMark {
-    fn drop(&mut self) {
-        self.0.deferred.is_dropped.store(true, Ordering::SeqCst);
     }
 }
 
@@ -85,23 +73,37 @@ impl DeferredSyncs {
 }
 
 impl JobContext {
-    /// Runs the deferred syncs, or waits for the thread that does. Returns the files that this call
-    /// has synced. After an error, the caller fences the log.
+    /// Applies the queued changes and runs the deferred syncs, or waits for the thread that does.
+    /// Returns the files that this call has synced. After an error, the caller fences the log.
     pub(super) fn sync_deferred(&self) -> Result<UnsyncedFiles, DiskError> {
         let mut failure = self.deferred.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(error) = failure.as_deref() {
             return Err(error.clone());
         }
         let files = std::mem::take(&mut *self.deferred.files());
+        let mut synced = self.writes.write(&self.files, &self.dir, false);
         if !files.segments.is_empty() {
-            let synced = self.check_path().and_then(|()| self.sync_files(&files));
-            if let Err(error) = synced.and_then(|()| self.check_path()) {
-                self.note_error(&error);
-                *failure = Some(Box::new(error.clone()));
-                return Err(error);
-            }
+            synced = synced
+                .and_then(|()| self.check_path())
+                .and_then(|()| self.sync_files(&files))
+                .and_then(|()| self.check_path());
+        }
+        if let Err(error) = synced {
+            self.note_error(&error);
+            *failure = Some(Box::new(error.clone()));
+            return Err(error);
         }
         Ok(files)
+    }
+
+    /// Ends all writes, because the log is dropped.
+    pub(super) fn detach(&self) {
+        self.deferred.is_dropped.store(true, Ordering::SeqCst);
+        self.discard_writes();
+    }
+
+    pub(crate) fn discard_writes(&self) {
+        self.writes.discard(&self.dir);
     }
 
     /// Notes whether `error` may have cost the files some batches.
@@ -127,7 +129,7 @@ impl JobContext {
         };
         for segment in &files.segments {
             let path = self.dir.join(file_name(segment.base, "log"));
-            let still_open = segment.file.as_ref().and_then(Weak::upgrade);
+            let still_open = self.writes.open_since(segment.base, segment.bytes.start.into());
             let file = sync(&path)?;
             if still_open.is_none() {
                 read_back(file, &path, &segment.bytes)?;
@@ -147,6 +149,9 @@ impl JobContext {
         if self.is_in_doubt() {
             return false;
         }
+        if Mutant::FreeJournalBeforeWrite.is_active() && !self.writes.is_empty() {
+            return true;
+        }
         let Err(error) = self.sync_deferred() else { return true };
         if !self.is_dropped() {
             self.fence(error);
@@ -159,6 +164,11 @@ impl JobContext {
     }
 
     /// Whether only a replay can make the log's entries durable in its files.
+    pub(crate) fn needs_replay(&self) -> bool {
+        self.is_in_doubt() || self.writes.was_interrupted()
+    }
+
+    /// Whether the page cache may have batches that no sync writes.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.deferred.is_in_doubt.load(Ordering::SeqCst)
     }

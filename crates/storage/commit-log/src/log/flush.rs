@@ -15,7 +15,6 @@ use super::{DurableOffset, Log, state::JobContext};
 use crate::{
     checkpoint::State,
     error::{DiskError, Fence, LogError},
-    open_files::HeldFile,
     options::FlushPolicy,
     segment::Segment,
 };
@@ -30,6 +29,8 @@ pub(super) struct FlushState {
     dir_changes_synced: u64,
     /// End offset of the last batch whose frame must become durable together with it.
     frames_required_end: Offset,
+    /// The batches below this offset must not become durable through the journal.
+    pub(super) direct_end: Offset,
     /// When the oldest unsynced write was first noticed.
     unsynced_since_ms: Option<i64>,
     /// The [round](crate::OpenFiles::allow_rapid_segments) in which the log last ended a segment.
@@ -65,10 +66,9 @@ impl FlushState {
 pub struct FlushJob {
     ticket: Arc<()>,
     context: Arc<JobContext>,
+    /// Empty if the journal gets the batches.
     segments: Vec<Segment>,
-    end: Offset,
-    /// Number of directory changes when the job was created.
-    dir_changes: u64,
+    extent: FlushExtent,
     sync_dir: bool,
     sync_frames: bool,
 }
@@ -79,14 +79,15 @@ pub struct FlushJob {
 pub struct FlushResult {
     ticket: Arc<()>,
     /// `None` if the job was canceled before it ran.
-    result: Result<Option<SyncedSegments>, Fence>,
+    result: Result<Option<FlushExtent>, Fence>,
 }
 
-#[derive(Debug)]
-struct SyncedSegments {
+/// The log at the start of a flush.
+#[derive(Debug, Clone, Copy)]
+struct FlushExtent {
     end: Offset,
-    /// Base offset and synced size of each segment.
-    segments: Vec<(Offset, u32)>,
+    /// Base offset and size of the last segment.
+    last: (Offset, u32),
     dir_changes: u64,
 }
 
@@ -107,7 +108,7 @@ impl FlushJob {
     fn sync(&self) -> Result<(), DiskError> {
         let files = &self.context.files;
         let synced = self.context.sync_deferred()?;
-        for segment in self.unsynced_segments().filter(|it| !synced.contains(it.base)) {
+        for segment in self.segments.iter().filter(|it| it.synced < it.size && !synced.contains(it.base)) {
             segment.sync_log(files)?;
         }
         if self.sync_frames {
@@ -123,30 +124,15 @@ impl FlushJob {
     /// Returns the result after a sync of the files or of the journal.
     pub(crate) fn into_result(self) -> FlushResult {
         // If another operation failed meanwhile, this flush failed too.
-        let result = self.context.check().map(|()| {
-            let segments = self.segments.iter().map(|segment| (segment.base, segment.size)).collect();
-            Some(SyncedSegments { end: self.end, segments, dir_changes: self.dir_changes })
-        });
+        let result = self.context.check().map(|()| Some(self.extent));
         FlushResult { ticket: self.ticket, result }
     }
 
-    /// Leaves the syncs of this job to [`JobContext::sync_deferred`]. `active` is the file of the
-    /// last segment.
-    pub(super) fn defer_syncs(&self, active: Option<&HeldFile>) {
+    /// Leaves the syncs of `segment` to [`JobContext::sync_deferred`].
+    pub(super) fn defer_syncs(&self, segment: &Segment) {
         let mut files = self.context.deferred.files();
         files.dir |= self.sync_dir;
-        for segment in self.unsynced_segments() {
-            let is_last = self.segments.last().is_some_and(|last| last.base == segment.base);
-            let file = active.filter(|_| is_last).map(HeldFile::file);
-            files.add(segment, self.sync_frames, file);
-            if let Some(file) = file {
-                self.context.files.write_back().add(file, segment.synced..segment.size);
-            }
-        }
-    }
-
-    pub(super) fn unsynced_segments(&self) -> impl Iterator<Item = &Segment> {
-        self.segments.iter().filter(|segment| segment.synced < segment.size)
+        files.add(segment, self.sync_frames);
     }
 
     pub(crate) fn is_canceled(&self) -> bool {
@@ -175,47 +161,59 @@ impl Log {
     /// Creates a job that makes the current content of the log durable. Returns `None` if a flush
     /// is running, or if there is nothing to sync.
     pub fn start_flush(&mut self) -> Result<Option<FlushJob>, LogError> {
+        Ok(self.begin_flush()?.map(|job| FlushJob {
+            segments: self.unsynced_segments().iter().map(Segment::snapshot_for_sync).collect(),
+            ..job
+        }))
+    }
+
+    /// Returns a job without its segments.
+    pub(super) fn begin_flush(&mut self) -> Result<Option<FlushJob>, LogError> {
         self.context.check()?;
         let durable = self.durable().offset();
         let end = self.log_end();
         if end == durable || self.flush.running.strong_count() > 0 {
             return Ok(None);
         }
-        let first = self.segment_of(durable);
         let sync_frames = self.flush.frames_required_end > durable;
         if sync_frames {
-            self.store_frames_from(first)?;
+            self.queue_frames_from(self.segment_of(durable));
         }
-        self.prepare_checkpoint()?;
+        self.prepare_checkpoint();
         let ticket = Arc::new(());
         self.flush.running = Arc::downgrade(&ticket);
+        let last = self.segments.last().map_or((end, 0), |last| (last.base, last.size));
         Ok(Some(FlushJob {
             ticket,
             context: Arc::clone(&self.context),
-            segments: self.segments.iter().skip(first).map(Segment::snapshot_for_sync).collect(),
-            end,
-            dir_changes: self.flush.dir_changes,
+            segments: Vec::new(),
+            extent: FlushExtent { end, last, dir_changes: self.flush.dir_changes },
             // The `.frames` file can be new too.
             sync_dir: sync_frames || self.flush.dir_changes > self.flush.dir_changes_synced,
             sync_frames,
         }))
     }
 
+    /// Like [`Log::start_flush`], but replaces a running flush, whose result is then ignored.
+    pub fn restart_flush(&mut self) -> Result<Option<FlushJob>, LogError> {
+        self.flush.cancel_job();
+        self.start_flush()
+    }
+
     /// Completes a flush. Returns the new durable offset.
     pub fn complete_flush(&mut self, done: FlushResult) -> Result<DurableOffset, LogError> {
-        let is_expected = Weak::ptr_eq(&self.flush.running, &Arc::downgrade(&done.ticket));
+        let is_expected = self.flush.running.as_ptr() == Arc::as_ptr(&done.ticket);
         let Some(synced) = done.result?.filter(|_| is_expected) else {
             // The job was canceled, for example by a truncation.
             return Ok(self.durable());
         };
         self.flush.cancel_job();
-        for (base, size) in synced.segments {
-            if let Ok(index) = self.segments.binary_search_by_key(&base, |segment| segment.base)
-                && let Some(segment) = self.segments.get_mut(index)
-            {
-                // A segment that was replaced meanwhile is already durable.
-                segment.synced = segment.synced.max(size.min(segment.size));
-            }
+        let (last_base, last_size) = synced.last;
+        let first = self.segment_of(self.durable().offset());
+        for segment in self.segments.iter_mut().skip(first).take_while(|it| it.base <= last_base) {
+            let size = if segment.base == last_base { last_size.min(segment.size) } else { segment.size };
+            // A segment that was replaced meanwhile is already durable.
+            segment.synced = segment.synced.max(size);
         }
         self.flush.dir_changes_synced = synced.dir_changes;
         self.flush.unsynced_since_ms = None;
@@ -246,25 +244,36 @@ impl Log {
 
     /// Cancels all running jobs: they do not change files, and their results are ignored. Also call
     /// this method before reopening the log. Waits for a job that is writing the checkpoint or
-    /// replacing segments.
+    /// replacing segments. Applies the queued changes.
     pub fn cancel_jobs(&mut self) {
         self.flush.cancel_job();
         self.cancel_checkpoint();
-        // If this fails, the log is fenced, and the next open finishes the replacement.
+        // If these fail, the log is fenced, and the next open finishes their work.
+        let _ = self.context.write_queued();
         let _ = self.finish_swap();
     }
 
-    /// Writes the frames of all segments from `first` on, without syncing them.
-    pub(super) fn store_frames_from(&mut self, first: usize) -> Result<(), LogError> {
-        for segment in self.segments.iter_mut().skip(first) {
-            segment.store_frames(&self.files, 0).map_err(|error| self.context.fence(error))?;
+    /// Like [`Log::cancel_jobs`] for a fenced log, but only the returned function waits.
+    pub fn cancel_fenced_jobs(&mut self) -> impl FnOnce() + use<> {
+        self.flush.cancel_job();
+        let context = Arc::clone(&self.context);
+        move || {
+            context.checkpoint.invalidate_jobs();
+            drop(context.pending.lock());
         }
-        Ok(())
+    }
+
+    pub(super) fn queue_frames_from(&mut self, first: usize) {
+        self.segments.iter_mut().skip(first).for_each(|it| it.queue_frames(&self.context.writes, 0));
+    }
+
+    /// Returns the segments from the durable offset on.
+    pub(super) fn unsynced_segments(&self) -> &[Segment] {
+        self.segments.get(self.segment_of(self.durable().offset())..).unwrap_or_default()
     }
 
     pub(super) fn unsynced_bytes(&self) -> u64 {
-        let unsynced = self.segments.iter().skip(self.segment_of(self.durable().offset()));
-        unsynced.map(|segment| u64::from(segment.size - segment.synced)).sum()
+        self.unsynced_segments().iter().map(|segment| u64::from(segment.size - segment.synced)).sum()
     }
 
     /// Whether too many bytes are unsynced, or a completed segment is not yet synced.

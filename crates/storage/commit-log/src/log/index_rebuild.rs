@@ -49,6 +49,7 @@ impl Log {
     /// Returns an error if batches that were appended meanwhile are damaged, or the disk failed.
     pub fn install_index(&mut self, rebuilt: RebuiltIndex) -> Result<bool, LogError> {
         self.finish_swap()?;
+        self.context.write_queued()?;
         let RebuiltIndex(mut rebuilt) = rebuilt;
         let found = self.segments.binary_search_by_key(&rebuilt.base, |segment| segment.base);
         let Some(segment) = found.ok().and_then(|index| self.segments.get_mut(index)) else {

@@ -1,16 +1,15 @@
 //! Flushes that copy their batches to the journal.
 
-use std::{ops::Range, sync::Arc};
+use std::{io::ErrorKind, ops::Range, sync::Arc};
 
-use bytes::Bytes;
 use common::Offset;
 
-use super::{FlushJob, Log, deferred_syncs::DropMark};
+use super::{JobContext, Log};
 use crate::{
     derived::EpochLink,
-    disk::read_exact_at,
     error::{DiskError, LogError},
-    journal::{Entry, Journal, JournalLink, LogId},
+    journal::{Entry, Group, Journal, JournalLink},
+    segment::Segment,
 };
 
 /// The state of a log that uses a journal.
@@ -18,45 +17,27 @@ use crate::{
 pub(super) struct JournalUse {
     pub(super) link: JournalLink,
     pub(super) incarnation: u32,
-    pub(super) _mark: DropMark,
 }
 
-/// A flush for a [`Group`](crate::journal::Group). Dropping it cancels the flush.
+/// Batches of a group that were not in the cache.
 #[derive(Debug)]
-pub struct JournalFlush {
-    job: FlushJob,
-    log: LogId,
-    incarnation: u32,
-    /// The epoch before the first batch.
-    link: EpochLink,
-    /// The offsets of each segment of the job that has new batches, and these if they are cached.
-    parts: Vec<(Range<Offset>, Option<Vec<Bytes>>)>,
+pub(crate) struct UncachedBatches {
+    context: Arc<JobContext>,
+    segment: Segment,
+    /// Their place among the batches of the group.
+    place: Range<usize>,
 }
 
-impl JournalFlush {
-    /// Appends an entry and the batches of each segment.
-    pub(crate) fn copy_to(
-        self,
-        entries: &mut Vec<Entry>,
-        batches: &mut Vec<u8>,
-    ) -> Result<(LogId, FlushJob), DiskError> {
-        let Self { job, log, incarnation, link, parts } = self;
-        for (segment, (offsets, cached)) in job.unsynced_segments().zip(parts) {
-            let start = batches.len();
-            let bytes = segment.size - segment.synced;
-            if let Some(pieces) = cached {
-                pieces.iter().for_each(|piece| batches.extend_from_slice(piece));
-            } else {
-                let file = segment.open_log(&job.context().files)?;
-                let read = read_exact_at(&*file, segment.synced.into(), bytes as usize);
-                job.context().check_path()?;
-                batches.extend(read.map_err(|error| DiskError::during("read", &segment.log_path())(error))?);
-            }
-            let crc = crc_fast::crc32_iscsi(batches.get(start..).unwrap_or_default());
-            let link = if segment.synced == 0 { segment.link } else { link };
-            entries.push(Entry { log, link, incarnation, segment: segment.base, offsets, bytes, crc });
-        }
-        Ok((log, job))
+impl UncachedBatches {
+    pub(crate) fn read_into(&self, batches: &mut [u8]) -> Result<(), DiskError> {
+        let Self { context, segment, place } = self;
+        let buffer = batches.get_mut(place.clone()).unwrap_or_default();
+        let read = segment.open_log(&context.files)?.read_at(buffer, segment.synced.into());
+        context.check_path()?;
+        read.and_then(
+            |bytes| if bytes == place.len() { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) },
+        )
+        .map_err(|error| DiskError::during("read", &segment.log_path())(error))
     }
 }
 
@@ -69,27 +50,50 @@ impl Log {
     /// Returns the journal if the next flush is small enough for it.
     pub fn journal_for_flush(&self) -> Option<&Arc<Journal>> {
         let journal = &self.journal_link()?.journal;
-        (self.unsynced_bytes() <= journal.flush_bytes_max()).then_some(journal)
+        let is_small = self.unsynced_bytes() <= journal.flush_bytes_max();
+        (is_small && self.flush.direct_end <= self.durable().offset()).then_some(journal)
     }
 
-    /// Like [`start_flush`](Self::start_flush), for the [journal](Self::journal_for_flush). Also
-    /// returns `None` without one.
-    pub fn start_journal_flush(&mut self) -> Result<Option<JournalFlush>, LogError> {
-        let journal = self.journal.as_ref().filter(|_| self.journal_for_flush().is_some());
-        let Some((log, incarnation)) = journal.map(|it| (it.link.log, it.incarnation)) else {
-            return Ok(None);
+    /// Starts a flush by copying its batches to `group`, without I/O. Returns `false` if no flush
+    /// can [start](Self::start_flush), or the group is not that of its
+    /// [journal](Self::journal_for_flush).
+    pub fn start_journal_flush(&mut self, group: &mut Group) -> Result<bool, LogError> {
+        let fits = self.journal_for_flush().is_some_and(|it| Arc::ptr_eq(it, &group.journal));
+        let Some((log, incarnation)) =
+            self.journal.as_ref().filter(|_| fits).map(|it| (it.link.log, it.incarnation))
+        else {
+            return Ok(false);
         };
-        let Some(job) = self.start_flush()? else { return Ok(None) };
-        job.defer_syncs(self.active.as_ref());
-        let parts = job.unsynced_segments().map(|segment| {
-            let offsets = self.durable().offset().max(segment.base)..segment.end;
-            let bytes = (segment.size - segment.synced) as usize;
-            let cached = self.tail.read(offsets.start, offsets.end, usize::MAX).map(|(pieces, _)| pieces);
-            (offsets, cached.filter(|pieces| pieces.iter().map(Bytes::len).sum::<usize>() == bytes))
-        });
-        let parts = parts.collect();
-        let before = self.epoch_at(Offset(self.durable().offset().0 - 1));
+        let Some(job) = self.begin_flush()? else { return Ok(false) };
+        let durable = self.durable().offset();
+        let before = self.epoch_at(Offset(durable.0 - 1));
         let link = before.map_or(EpochLink::UNKNOWN, |_| EpochLink::after(before));
-        Ok(Some(JournalFlush { job, log, incarnation, link, parts }))
+        for segment in self.unsynced_segments().iter().filter(|it| it.synced < it.size) {
+            job.defer_syncs(segment);
+            let offsets = durable.max(segment.base)..segment.end;
+            let bytes = segment.size - segment.synced;
+            let place = group.batches.len()..group.batches.len() + bytes as usize;
+            for batch in self.tail.range(offsets.clone()).into_iter().flatten() {
+                group.batches.extend_from_slice(&batch.head);
+                group.batches.extend_from_slice(&batch.body);
+            }
+            if group.batches.len() != place.end {
+                group.batches.resize(place.end, 0);
+                let context = Arc::clone(&self.context);
+                group.uncached.push(UncachedBatches { context, segment: segment.snapshot_for_sync(), place });
+            }
+            let link = if segment.synced == 0 { segment.link } else { link };
+            group.entries.push(Entry {
+                log,
+                link,
+                incarnation,
+                segment: segment.base,
+                offsets,
+                bytes,
+                crc: 0,
+            });
+        }
+        group.jobs.push((log, job));
+        Ok(true)
     }
 }

@@ -30,6 +30,7 @@ impl LogStartJob {
     /// log is fenced.
     pub fn run(self) -> Result<bool, LogError> {
         self.context.check()?;
+        self.context.write_queued()?;
         let Self { context, generation, start } = self;
         let written =
             context.checkpoint.write_for_job(generation, || Ok(()), |next| next.advance_start(start));
@@ -39,7 +40,7 @@ impl LogStartJob {
 
 impl Log {
     /// Hides the records below `start` from readers. Returns `None` if the log already starts
-    /// there.
+    /// there. Blocks only if `start` is above the durable offset.
     pub fn plan_log_start(&mut self, start: Offset) -> Result<Option<LogStartJob>, LogError> {
         let range = self.log_start()..self.log_end();
         if start > range.end {
@@ -66,31 +67,32 @@ impl Log {
     /// deleted. Segments that recovery would read remain, so a checkpoint may be needed first. See
     /// [`Log::checkpoint_due`].
     pub fn delete_obsolete_segments(&mut self, segments_max: usize) -> Result<usize, LogError> {
+        self.finish_swap()?;
+        let count = self.queue_obsolete_segments(segments_max)?;
+        self.context.write_queued()?;
+        Ok(count)
+    }
+
+    /// Like [`Log::delete_obsolete_segments`], but the files remain until the next
+    /// [write](Log::start_write). Deletes no segment while others are being replaced.
+    pub fn queue_obsolete_segments(&mut self, segments_max: usize) -> Result<usize, LogError> {
         self.context.check()?;
         let current = self.context.checkpoint.current();
         if current.log_start >= self.log_start() {
             // Until this point, a crash could bring back missing offsets below the log start.
-            self.forget_unapplied()?;
+            self.forget_unapplied();
         }
         let below = current.log_start.min(current.recovery_point).min(self.log_start());
-        if self.segments.get(1).is_some_and(|next| next.base <= below) {
-            self.finish_swap()?;
+        if self.swap.is_some() {
+            return Ok(0);
         }
         let bases = self.segments.iter().skip(1).map(|next| next.base);
         let count = bases.take_while(|next| *next <= below).take(segments_max).count();
         let deleted: Vec<Segment> = self.segments.drain(..count).collect();
         let first = self.segments.first().map_or(below, |segment| segment.base);
         let obsolete_snapshots = self.snapshots.retain(|base| base >= first);
-        let delayed = self.fence_on_error(|| {
-            let mut delayed = Vec::new();
-            for segment in &deleted {
-                segment.retire(&self.files)?;
-                delayed.extend(self.delete_files(segment)?);
-            }
-            self.remove_snapshots(&obsolete_snapshots)?;
-            Ok(delayed)
-        })?;
-        self.deleted.extend(delayed.into_iter().map(|path| (path, None)));
+        self.queue_deletion(deleted);
+        self.queue_snapshot_removal(obsolete_snapshots);
         Ok(count)
     }
 

@@ -6,9 +6,10 @@
 //! - `state`, `positions`, `tail`: the log in memory.
 //! - `append`, `read`, `truncate`: the basic operations.
 //! - `transactional`, `transaction_guards`: transactional batches and markers on the leader.
+//! - `stored_batch`: reads the batch with which a retry is compared.
 //! - `eviction`, `page_cache`: free the memory of producers and of old batches.
 //! - `producer_snapshot`: passes producers to a new replica.
-//! - `flush`, `recovery_point`, `clean_mark`: durability.
+//! - `write_behind`, `flush`, `recovery_point`: durability.
 //! - `journal_flush`, `deferred_syncs`, `replay`: the log's side of the journal.
 //! - `open`, `salvage`, `read_only`: recovery after a crash.
 //! - `consistency`, `segment_marks`, `start_over`: files from different times or logs.
@@ -17,7 +18,6 @@
 //! - `scrub`, `repair`, `index_rebuild`, `unapplied`: find and repair bit rot.
 
 mod append;
-mod clean_mark;
 mod compaction;
 mod consistency;
 mod deferred_syncs;
@@ -45,18 +45,20 @@ mod segment_marks;
 mod segment_swap;
 mod start_over;
 mod state;
+mod stored_batch;
 mod tail;
 mod transaction_guards;
 mod transactional;
 mod truncate;
 mod unapplied;
+mod write_behind;
 
 pub use append::{AppendedBatch, Origin, RejectedBatch, ReplicaError, detach_batch};
-pub use clean_mark::{CleanMarkRemoval, CleanMarkRemoved};
 pub use compaction::{CompactionJob, CompactionOptions, CompactionStep};
+pub use deleted_files::FileRemoval;
 pub use flush::{FlushJob, FlushResult};
 pub use index_rebuild::{IndexRebuildJob, RebuiltIndex};
-pub use journal_flush::JournalFlush;
+pub(crate) use journal_flush::UncachedBatches;
 pub use log_start::LogStartJob;
 pub use open::{
     RecoveryReport,
@@ -68,13 +70,15 @@ pub use producer_snapshot::ProducerSnapshot;
 pub use read::{FileRange, ReadPlan, ReadResult, TimestampMatch, TimestampQuery, TimestampSpec};
 pub use recovery_point::{CheckpointJob, CheckpointResult};
 pub use repair::{FillError, FillJob, FilledRange};
-pub use retention::{AgeCheck, AgeCheckResult, RetentionOptions};
+pub use retention::{AgeCheck, AgeCheckResult, RetentionOptions, WriteTimeLookup, WriteTimes};
 pub use scrub::{ScrubJob, ScrubResult};
 pub(crate) use segment_marks::MARK_SUFFIX;
 pub use segment_swap::SwapJob;
 pub use state::Log;
+pub use stored_batch::{BatchRead, StoredBatch};
 pub use transaction_guards::TransactionGuard;
 pub use transactional::TransactionMarker;
+pub use write_behind::{WriteJob, WriteResult};
 
 pub(crate) use compaction::CleanedOffsets;
 pub(crate) use file_swap::FileSwap;

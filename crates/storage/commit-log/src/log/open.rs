@@ -15,6 +15,7 @@
 
 pub(super) mod format_1;
 pub(super) mod intact;
+mod journal;
 mod listing;
 mod ownership;
 
@@ -235,26 +236,6 @@ impl LogRecovery {
         let Some(found) = found.filter(|_| self.checkpoint.inconsistency.is_none()) else { return Ok(()) };
         self.checkpoint.inconsistency = Some(found.to_string().into());
         self.store_checkpoint()
-    }
-
-    /// Reads the log's entries in the journal, and creates their segments if a crash lost them.
-    fn prepare_replay(&mut self, segment_files: &mut BTreeMap<Offset, Sizes>) -> Result<(), DiskError> {
-        let incarnation = self.checkpoint.incarnation;
-        self.replay
-            .load(self.checkpoint.recovery_point, (!self.lacks_checkpoint()).then_some(incarnation))?;
-        self.note((self.replay.highest_incarnation > incarnation).then_some(Inconsistency::TruncatedLater))?;
-        self.was_fenced |= self.replay.link.as_ref().is_some_and(JournalLink::follows_failed_sync);
-        self.check_ownership(segment_files)?;
-        for base in self.replay.bases() {
-            (self.checkpoint.state, self.report.clean) = (State::Open, false);
-            let sizes = segment_files.entry(base).or_default();
-            if sizes.log.is_none() {
-                let path = self.dir.join(file_name(base, "log"));
-                self.files.create(&path).map_err(DiskError::during("create", &path))?;
-                (sizes.log, self.replay.needs_sync) = (Some(0), true);
-            }
-        }
-        Ok(())
     }
 
     fn recover_segments(&mut self, segment_files: &BTreeMap<Offset, Sizes>) -> Result<(), LogError> {
@@ -747,6 +728,7 @@ impl LogRecovery {
             checkpoint,
             pending: PendingSwap::default(),
             deferred: DeferredSyncs::default(),
+            writes: Arc::default(),
         });
         let log = Log {
             dir: self.dir,
@@ -758,7 +740,6 @@ impl LogRecovery {
             derived: self.derived,
             guards: TransactionGuards::default(),
             restored_in: None,
-            active: None,
             active_since_ms: since,
             missing: stored.missing.clone(),
             unapplied: stored.unapplied.clone(),
@@ -778,6 +759,7 @@ impl LogRecovery {
             swap: None,
             idle: (end, None),
             ages: SegmentAges::new(end),
+            stored_batch: std::sync::Weak::new(),
             producers_expired_ms: None,
             deleted: DeletedFiles::default(),
             clean: self.report.clean,

@@ -26,18 +26,20 @@ impl fmt::Display for DurableOffset {
 pub(super) struct Positions {
     log_start: Offset,
     durable: Offset,
+    /// The end of the last completed write job. It can be below `durable`.
+    written: Offset,
     end: Offset,
 }
 
 impl Positions {
     /// Creates the positions of a log whose records are all durable.
     pub(super) fn synced(log_start: Offset, end: Offset) -> Self {
-        Self { log_start, durable: end, end }.checked()
+        Self { log_start, durable: end, written: end, end }.checked()
     }
 
     /// Creates the positions of a log whose records are durable up to `durable`.
     pub(super) fn recovered(log_start: Offset, durable: Offset, end: Offset) -> Self {
-        Self { log_start, durable, end }.checked()
+        Self { log_start, durable, written: end, end }.checked()
     }
 
     pub(super) fn log_start(&self) -> Offset {
@@ -46,6 +48,15 @@ impl Positions {
 
     pub(super) fn durable(&self) -> DurableOffset {
         DurableOffset(self.durable)
+    }
+
+    /// Returns the offset below which all records survive the end of the process.
+    pub(super) fn written(&self) -> Offset {
+        self.written.max(self.durable)
+    }
+
+    pub(super) fn advance_written(&mut self, end: Offset) {
+        self.written = self.written.max(end).min(self.end);
     }
 
     pub(super) fn end(&self) -> Offset {
@@ -78,7 +89,7 @@ impl Positions {
     pub(super) fn truncate(&mut self, end: Offset) {
         let log_start = self.log_start.min(end);
         let durable = self.durable.min(end);
-        *self = Self { log_start, durable, end }.checked();
+        *self = Self { log_start, durable, written: self.written.min(end), end }.checked();
     }
 
     fn checked(self) -> Self {

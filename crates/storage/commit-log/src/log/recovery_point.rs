@@ -121,7 +121,7 @@ struct PreparedCheckpoint {
     generation: u64,
     derived: Vec<u8>,
     snapshots: Vec<Snapshot>,
-    /// All segments since the previous recovery point. Their frames are written but not synced.
+    /// All segments since the previous recovery point. Their frames are queued but not synced.
     segments: Vec<Segment>,
     appended_bytes: u64,
 }
@@ -221,7 +221,7 @@ impl Log {
         if !self.checkpoint_due() {
             return Ok(None);
         }
-        self.prepare_checkpoint()?;
+        self.prepare_checkpoint();
         Ok(self.recovery.prepared.take().map(|prepared| self.checkpoint_job(*prepared)))
     }
 
@@ -239,11 +239,10 @@ impl Log {
 
     /// Captures the content of the next checkpoint if one is needed and none is running. It
     /// describes the current end of the log, which becomes durable with the flush that starts now.
-    pub(super) fn prepare_checkpoint(&mut self) -> Result<(), LogError> {
+    pub(super) fn prepare_checkpoint(&mut self) {
         if self.recovery.prepared.is_none() && !self.recovery.is_running() && self.needs_checkpoint() {
-            self.recovery.prepared = Some(Box::new(self.prepared()?));
+            self.recovery.prepared = Some(Box::new(self.prepared()));
         }
-        Ok(())
     }
 
     /// Advances the recovery point to the end of the log, which must be durable. Does nothing if
@@ -256,7 +255,7 @@ impl Log {
 
     /// Advances the recovery point to the end of the log, even if the checkpoint is up to date.
     pub(super) fn write_recovery_point(&mut self) -> Result<(), LogError> {
-        let prepared = self.prepared()?;
+        let prepared = self.prepared();
         let job = self.checkpoint_job(prepared);
         self.complete_checkpoint(job.run())
     }
@@ -273,10 +272,10 @@ impl Log {
         bytes >= self.options.checkpoint_bytes || !self.snapshots.pending.is_empty()
     }
 
-    fn prepared(&mut self) -> Result<PreparedCheckpoint, LogError> {
+    fn prepared(&mut self) -> PreparedCheckpoint {
         let first = self.segment_of(self.context.checkpoint.current().recovery_point);
-        self.store_frames_from(first)?;
-        Ok(PreparedCheckpoint {
+        self.queue_frames_from(first);
+        PreparedCheckpoint {
             end: self.log_end(),
             log_start: self.log_start(),
             first_base: self.segments.first().map_or(Offset(0), |first| first.base),
@@ -285,7 +284,7 @@ impl Log {
             snapshots: self.snapshots.pending.clone(),
             segments: self.segments.iter().skip(first).cloned().collect(),
             appended_bytes: self.recovery.appended_bytes,
-        })
+        }
     }
 
     fn checkpoint_job(&mut self, prepared: PreparedCheckpoint) -> CheckpointJob {

@@ -283,7 +283,7 @@ impl Log {
         }
         if self.segments.last().is_some_and(|last| last.base < range.end) {
             // Only the last segment accepts appends, and only the others can be replaced.
-            self.roll(self.log_end())?;
+            self.roll(self.log_end());
         }
         self.flush()?;
         let across = self.segments.iter().skip(self.segment_of(start));
@@ -372,7 +372,8 @@ impl Log {
         }
         self.reapply_after_fill(&missing)?;
         self.set_missing(missing)?;
-        self.forget_unapplied()?;
+        self.forget_unapplied();
+        self.context.write_queued()?;
         Ok(true)
     }
 

@@ -4,12 +4,12 @@
 //! at that position. Nothing is truncated, so an interrupted replay can be repeated. Entries also
 //! prove that all earlier offsets were durable: damage there is bit rot and not a torn tail.
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{collections::BTreeMap, ops::Range};
 
 use common::{Mutant, Offset};
 use record_batch::Batch;
 
-use super::{deferred_syncs::DropMark, journal_flush::JournalUse, state::JobContext};
+use super::{journal_flush::JournalUse, state::JobContext};
 use crate::{
     derived::EpochLink, error::DiskError, journal::JournalLink, open_files::OpenFiles, segment::Segment,
 };
@@ -117,13 +117,9 @@ impl Replay {
         self.highest_incarnation.max(current).saturating_add(is_outdated.into())
     }
 
-    pub(super) fn into_use(self, context: &Arc<JobContext>) -> Option<JournalUse> {
+    pub(super) fn into_use(self, context: &JobContext) -> Option<JournalUse> {
         let link = self.link?;
-        Some(JournalUse {
-            link,
-            incarnation: context.checkpoint.current().incarnation,
-            _mark: DropMark(Arc::clone(context)),
-        })
+        Some(JournalUse { link, incarnation: context.checkpoint.current().incarnation })
     }
 }
 

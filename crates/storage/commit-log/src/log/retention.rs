@@ -8,13 +8,15 @@
 //! An [`AgeCheck`] then reads the records. If any of them has no plausible timestamp, the time of
 //! the last write is used instead.
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use common::Offset;
 use record_batch::Batch;
 
 use super::{Log, LogStartJob};
+use crate::write_queue::SegmentFile;
 use crate::{
+    checkpoint::ListedSegment,
     error::{DiskError, LogError},
     open_files::OpenFiles,
     segment::Segment,
@@ -55,12 +57,58 @@ pub(super) struct SegmentAges {
     clock_right_since_ms: i64,
     /// The result of the last [`AgeCheck`].
     checked: Option<AgeCheckResult>,
+    /// The result of the last [`WriteTimeLookup`].
+    written: WriteTimes,
 }
 
 impl SegmentAges {
     pub(super) fn new(opened_at: Offset) -> Self {
-        Self { opened_at, clock_right_since_ms: 0, checked: None }
+        Self { opened_at, clock_right_since_ms: 0, checked: None, written: WriteTimes::default() }
     }
+}
+
+/// Reads the modification times of segments, without access to the log.
+#[derive(Debug)]
+pub struct WriteTimeLookup {
+    files: Arc<OpenFiles>,
+    known: WriteTimes,
+    unknown: Vec<(ListedSegment, PathBuf)>,
+}
+
+/// The last writes to segments in Unix ms, if the disk records them. Sorted by base offset.
+#[derive(Debug, Default)]
+pub struct WriteTimes(Vec<(ListedSegment, Option<i64>)>);
+
+impl WriteTimes {
+    /// Returns `None` if the segment has changed since the lookup.
+    fn find(&self, segment: &Segment) -> Option<&(ListedSegment, Option<i64>)> {
+        let index = self.0.binary_search_by_key(&segment.base, |(listed, _)| listed.base).ok()?;
+        self.0.get(index).filter(|(listed, _)| *listed == segment.listing())
+    }
+}
+
+impl WriteTimeLookup {
+    /// Reads the times. Pass them to [`Log::set_write_times`].
+    pub fn run(self) -> Result<WriteTimes, LogError> {
+        let Self { files, mut known, unknown } = self;
+        for (listed, path) in unknown {
+            match files.disk().written_ms(&path) {
+                Ok(written_ms) => known.0.push((listed, written_ms)),
+                // The segment was deleted or replaced meanwhile.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                Err(error) => {
+                    return Err(DiskError::during("read the modification time of", &path)(error).into());
+                }
+            }
+        }
+        known.0.sort_unstable_by_key(|(listed, _)| listed.base);
+        Ok(known)
+    }
+}
+
+/// Whether the newest timestamp of a segment shows that it has not expired.
+fn is_recent(segment: &Segment, max_age_ms: i64, now_ms: i64) -> bool {
+    (now_ms.saturating_sub(max_age_ms).max(FIRST_PLAUSIBLE_MS)..=now_ms).contains(&segment.max_timestamp_ms)
 }
 
 /// Reads the timestamps of a segment's records, without access to the log.
@@ -132,19 +180,39 @@ fn has_expired(batch: &Batch<'_>, since_ms: i64) -> bool {
 }
 
 impl Log {
+    /// Plans to look up the last writes to the segments that may be older than `max_age_ms`. Until
+    /// then, they do not expire by age. Returns `None` if all are known.
+    pub fn plan_write_times(&self, max_age_ms: i64, now_ms: i64) -> Option<WriteTimeLookup> {
+        let mut known = WriteTimes::default();
+        let mut unknown = Vec::new();
+        for segment in self.segments.iter().filter(|it| !it.is_empty() && !is_recent(it, max_age_ms, now_ms))
+        {
+            match self.ages.written.find(segment) {
+                Some(entry) => known.0.push(*entry),
+                None if self.context.writes.has_appends(SegmentFile::Log(segment.base)) => {}
+                None => unknown.push((segment.listing(), segment.log_path())),
+            }
+        }
+        (!unknown.is_empty()).then(|| WriteTimeLookup { files: Arc::clone(&self.files), known, unknown })
+    }
+
+    pub fn set_write_times(&mut self, times: WriteTimes) {
+        self.ages.written = times;
+    }
+
     /// Advances the log start offset according to the retention settings, but not above
     /// `high_watermark`. Returns `None` if the start offset does not change. Segments can be
     /// deleted once the job has run.
     ///
     /// `now_ms` is the wall clock, or `None` if it may be wrong. In that case, only the size limit
-    /// applies.
+    /// applies. Can block only if `high_watermark` is above the durable offset.
     pub fn plan_retention(
         &mut self,
         retention: &RetentionOptions,
         now_ms: Option<i64>,
         high_watermark: Offset,
     ) -> Result<Option<LogStartJob>, LogError> {
-        let count = self.expired(retention, now_ms, high_watermark)?;
+        let count = self.expired(retention, now_ms, high_watermark);
         if count == self.segments.len() {
             self.retire_last_segment()?;
         }
@@ -156,6 +224,7 @@ impl Log {
         let expired_end = last_expired.map_or_else(|| self.log_start(), |segment| segment.end);
         let missing = self.missing.iter().find(|missing| missing.end > expired_end);
         let limit = missing.map_or(first_kept.base, |missing| missing.start.max(expired_end));
+        let limit = limit.min(high_watermark.max(self.durable().offset()));
         self.plan_log_start(first_kept.base.min(limit).max(self.log_start()))
     }
 
@@ -163,7 +232,7 @@ impl Log {
     pub fn retire_last_segment(&mut self) -> Result<(), LogError> {
         if self.segments.last().is_some_and(|segment| !segment.is_empty()) {
             self.begin_changes()?;
-            self.roll(self.log_end())?;
+            self.roll(self.log_end());
         }
         Ok(())
     }
@@ -175,6 +244,13 @@ impl Log {
         now_ms: Option<i64>,
         high_watermark: Offset,
     ) -> Result<usize, LogError> {
+        if let Some(lookup) = retention
+            .max_age_ms
+            .zip(now_ms)
+            .and_then(|(age_ms, now_ms)| self.plan_write_times(age_ms, now_ms))
+        {
+            self.set_write_times(lookup.run()?);
+        }
         if let Some(job) = self.plan_retention(retention, now_ms, high_watermark)? {
             job.run()?;
         }
@@ -191,29 +267,23 @@ impl Log {
         retention: &RetentionOptions,
         now_ms: Option<i64>,
         high_watermark: Offset,
-    ) -> Result<Offset, LogError> {
+    ) -> Offset {
         let retention = RetentionOptions { segments_per_pass: usize::MAX, ..*retention };
-        let count = self.expired(&retention, now_ms, high_watermark)?;
+        let count = self.expired(&retention, now_ms, high_watermark);
         let last = count.checked_sub(1).and_then(|index| self.segments.get(index));
-        Ok(last.map_or_else(|| self.log_start(), |segment| segment.end))
+        last.map_or_else(|| self.log_start(), |segment| segment.end)
     }
 
     /// Creates a check of the first segment, if its records must be read to decide whether it has
     /// expired. Pass the result to [`Log::complete_age_check`], then plan retention again.
-    pub fn plan_age_check(
-        &self,
-        retention: &RetentionOptions,
-        now_ms: i64,
-    ) -> Result<Option<AgeCheck>, LogError> {
-        let (Some(segment), Some(max_age_ms)) = (self.segments.first(), retention.max_age_ms) else {
-            return Ok(None);
-        };
-        let is_unknown = self.expiry(segment, max_age_ms, now_ms)? == Expiry::Unknown;
-        Ok(is_unknown.then(|| AgeCheck {
+    pub fn plan_age_check(&self, retention: &RetentionOptions, now_ms: i64) -> Option<AgeCheck> {
+        let (segment, max_age_ms) = self.segments.first().zip(retention.max_age_ms)?;
+        let is_unknown = self.expiry(segment, max_age_ms, now_ms) == Expiry::Unknown;
+        is_unknown.then(|| AgeCheck {
             files: Arc::clone(&self.files),
             segment: segment.clone(),
             since_ms: now_ms.saturating_sub(max_age_ms),
-        }))
+        })
     }
 
     /// Stores the result of a check.
@@ -228,12 +298,7 @@ impl Log {
     }
 
     /// Returns the number of expired segments at the start of the log.
-    fn expired(
-        &self,
-        retention: &RetentionOptions,
-        now_ms: Option<i64>,
-        high_watermark: Offset,
-    ) -> Result<usize, LogError> {
+    fn expired(&self, retention: &RetentionOptions, now_ms: Option<i64>, high_watermark: Offset) -> usize {
         let mut bytes = self.size_bytes();
         let mut count = 0;
         for segment in self.segments.iter().take(retention.segments_per_pass) {
@@ -244,7 +309,7 @@ impl Log {
             let exceeds_size = retention.max_bytes.is_some_and(|max_bytes| bytes >= max_bytes);
             let exceeds_age = match (retention.max_age_ms, now_ms) {
                 (Some(max_age_ms), Some(now_ms)) if !exceeds_size => {
-                    self.expiry(segment, max_age_ms, now_ms)? == Expiry::Expired
+                    self.expiry(segment, max_age_ms, now_ms) == Expiry::Expired
                 }
                 _ => false,
             };
@@ -253,23 +318,28 @@ impl Log {
             }
             count += 1;
         }
-        Ok(count)
+        count
     }
 
-    fn expiry(&self, segment: &Segment, max_age_ms: i64, now_ms: i64) -> Result<Expiry, LogError> {
+    fn expiry(&self, segment: &Segment, max_age_ms: i64, now_ms: i64) -> Expiry {
         let is_old = |time_ms: i64| now_ms.saturating_sub(time_ms) > max_age_ms;
         let newest_ms = segment.max_timestamp_ms;
         // A timestamp in the future says nothing about the age.
         let has_time = (FIRST_PLAUSIBLE_MS..=now_ms).contains(&newest_ms);
-        if has_time && !is_old(newest_ms) {
-            return Ok(Expiry::Kept);
+        if is_recent(segment, max_age_ms, now_ms) {
+            return Expiry::Kept;
         }
-        let Some(written_ms) = self.written_ms(segment)? else {
-            return Ok(if has_time { Expiry::Expired } else { Expiry::Kept });
+        let written_ms = match self.ages.written.find(segment) {
+            Some(&(_, Some(ms))) if segment.end > self.ages.opened_at => {
+                ms.max(self.ages.clock_right_since_ms)
+            }
+            Some(&(_, Some(ms))) => ms,
+            Some((_, None)) if has_time => return Expiry::Expired,
+            _ => return Expiry::Kept,
         };
         let known =
             self.ages.checked.filter(|checked| (checked.base, checked.end) == (segment.base, segment.end));
-        Ok(if is_old(written_ms) {
+        if is_old(written_ms) {
             Expiry::Expired
         } else if !has_time || written_ms.saturating_sub(newest_ms) <= DELIVERY_MS.max(max_age_ms / 100) {
             Expiry::Kept
@@ -283,21 +353,6 @@ impl Log {
                 Some(AgeCheckResult { all_before_ms: None, .. }) => Expiry::Kept,
                 _ => Expiry::Unknown,
             }
-        })
-    }
-
-    /// Returns the time of the last write to a segment, in Unix ms. Returns `None` if the disk does
-    /// not record it.
-    fn written_ms(&self, segment: &Segment) -> Result<Option<i64>, LogError> {
-        let path = segment.log_path();
-        let written_ms = self
-            .files
-            .disk()
-            .written_ms(&path)
-            .map_err(DiskError::during("read the modification time of", &path))?;
-        let by_this_process = segment.end > self.ages.opened_at;
-        Ok(written_ms.map(|written_ms| {
-            if by_this_process { written_ms.max(self.ages.clock_right_since_ms) } else { written_ms }
-        }))
+        }
     }
 }

@@ -9,8 +9,9 @@ use common::Offset;
 use record_batch::BatchHeader;
 
 use super::Log;
+use super::state::JobContext;
 use crate::{
-    error::{DiskError, LogError},
+    error::DiskError,
     journal::LogId,
     segment::{file_name, parse_file_name},
 };
@@ -43,28 +44,27 @@ impl SegmentMark {
 
 impl Log {
     /// Marks the last segment if it is empty. Removes the marks of listed and truncated segments.
-    pub(super) fn mark_new_segment(&mut self, first: &BatchHeader) -> Result<(), LogError> {
+    pub(super) fn mark_new_segment(&mut self, first: &BatchHeader) {
         let Some(base) = self.segments.last().filter(|it| it.is_empty()).map(|it| it.base) else {
-            return Ok(());
+            return;
         };
         let Some(log) = self.journal_link().map(|link| link.log).filter(|id| id.has_marks()) else {
-            return Ok(());
+            return;
         };
         let unlisted = self.context.checkpoint.current().recovery_point..base;
         let obsolete: Vec<_> = self.marks.extract_if(.., |it| !unlisted.contains(&it.base)).collect();
         let mark = SegmentMark::new(log, base, first);
-        self.fence_on_error(|| {
-            for path in obsolete.iter().map(|it| self.dir.join(it.file_name())) {
-                self.files.remove(&path).map_err(DiskError::during("remove", &path))?;
+        self.queue_change(move |JobContext { files, dir, .. }| {
+            for path in obsolete.iter().map(|it| dir.join(it.file_name())) {
+                files.remove(&path).map_err(DiskError::during("remove", &path))?;
             }
-            let path = self.dir.join(mark.file_name());
-            self.files.create(&path).map_err(DiskError::during("create", &path))?;
-            self.files.forget(&path);
+            let path = dir.join(mark.file_name());
+            files.create(&path).map_err(DiskError::during("create", &path))?;
+            files.forget(&path);
             Ok(())
-        })?;
+        });
         self.marks.reserve_exact(1);
         self.marks.push(mark);
         self.flush.dir_changed();
-        Ok(())
     }
 }

@@ -22,6 +22,8 @@ use crate::{
 pub(super) struct DiskSteps {
     /// The files to replace, and the entries of the new segments.
     swap: Option<(FileSwap, Vec<ListedSegment>)>,
+    /// The segments that the log reads until the replacement is finished.
+    old: Vec<Segment>,
     /// Whether transaction markers may be missing afterwards.
     is_compaction: bool,
     /// The offsets to store at the end.
@@ -48,9 +50,9 @@ pub(super) struct CompactionProgress {
     pub(super) cleaned: Option<Offset>,
 }
 
-/// Replaces segments on disk. Run it on any thread, then call [`Log::finish_swap`].
+/// Replaces segments on disk. Run it on any thread, then call [`Log::complete_swap`].
 #[derive(Debug)]
-#[must_use = "run it, then call `Log::finish_swap`"]
+#[must_use = "run it, then call `Log::complete_swap`"]
 pub struct SwapJob {
     context: Arc<JobContext>,
 }
@@ -73,12 +75,14 @@ impl JobContext {
         })?;
         // If the log is fenced, the next open finishes the replacement.
         self.check()?;
-        let DiskSteps { swap, is_compaction, cleaned } = *pending.take().unwrap_or_default();
+        self.write_queued()?;
+        let DiskSteps { swap, old, is_compaction, cleaned } = *pending.take().unwrap_or_default();
         if swap.is_none() && cleaned.is_none() {
             return Ok(());
         }
         let write = || {
             if let Some((swap, new)) = swap {
+                old.iter().try_for_each(|segment| segment.keep_open(&self.files))?;
                 self.checkpoint.write(|next| {
                     next.begin_swap(&swap, new);
                     if is_compaction {
@@ -106,7 +110,7 @@ impl Log {
         let SegmentSwap { old, new, step } = &swap;
         let cleaned =
             step.as_ref().and_then(|step| step.cleaned).map(|until| self.compaction.cleaned.moved_to(until));
-        let mut steps = DiskSteps { swap: None, is_compaction: step.is_some(), cleaned };
+        let mut steps = DiskSteps { swap: None, old: old.clone(), is_compaction: step.is_some(), cleaned };
         if let Some(first) = old.first().or_else(|| new.first()) {
             let at = self.segments.partition_point(|segment| segment.base < first.base);
             let range = at..at + old.len();
@@ -120,7 +124,7 @@ impl Log {
                 return Ok(None);
             }
             self.begin_changes()?;
-            self.fence_on_error(|| old.iter().try_for_each(|segment| segment.keep_open(&self.files)))?;
+
             let bases = |segments: &[Segment]| segments.iter().map(|segment| segment.base).collect();
             let files = FileSwap { old: bases(old), new: bases(new), keep_damaged: false };
             steps.swap = Some((files, new.iter().map(Segment::listing).collect()));
@@ -136,7 +140,13 @@ impl Log {
             return Ok(self.context.check()?);
         }
         self.context.replace_files()?;
-        let Some(SegmentSwap { old, new, step }) = self.swap.take().map(|swap| *swap) else { return Ok(()) };
+        self.complete_swap();
+        Ok(self.context.write_queued()?)
+    }
+
+    /// Switches to the new segments, without I/O. The latest [`SwapJob`] must have succeeded.
+    pub fn complete_swap(&mut self) {
+        let Some(SegmentSwap { old, new, step }) = self.swap.take().map(|swap| *swap) else { return };
         if let Some(first) = old.first().or_else(|| new.first()) {
             let at = self.segments.partition_point(|segment| segment.base < first.base);
             let is_new = |base: &Offset| new.iter().any(|segment| segment.base == *base);
@@ -144,7 +154,7 @@ impl Log {
             let obsolete_snapshots = self.snapshots.retain(|base| !is_old(&base) || is_new(&base));
             self.segments.splice(at..at + old.len(), new);
             self.tail.clear();
-            self.fence_on_error(|| self.remove_snapshots(&obsolete_snapshots))?;
+            self.queue_snapshot_removal(obsolete_snapshots);
         }
         if let Some(CompactionProgress { unneeded_markers, cleaned }) = step {
             self.derived.transactions.remove_aborted(&unneeded_markers);
@@ -153,6 +163,5 @@ impl Log {
                 self.compaction.cleaned = self.compaction.cleaned.moved_to(until);
             }
         }
-        Ok(())
     }
 }

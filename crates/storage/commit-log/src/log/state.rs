@@ -3,14 +3,14 @@
 use std::{
     ops::Range,
     path::Path,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
 };
 
 use common::{LeaderEpoch, Offset};
 use record_batch::ProducerId;
 
 use super::{
-    DurableOffset,
+    DurableOffset, StoredBatch,
     compaction::CompactionState,
     deferred_syncs::DeferredSyncs,
     deleted_files::DeletedFiles,
@@ -25,13 +25,14 @@ use super::{
     transaction_guards::TransactionGuards,
     unapplied::UnappliedLoss,
 };
+use crate::write_queue::WriteQueue;
 use crate::{
     checkpoint::{Checkpoint, CheckpointFile},
     derived::{
         AbortedTransaction, AbortedTransactions, DerivedState, EpochEnd, OpenTransaction, ProducerState,
     },
     error::{DiskError, Fence, LogError},
-    open_files::{HeldFile, OpenFiles},
+    open_files::OpenFiles,
     options::{FlushPolicy, LogOptions},
     segment::Segment,
 };
@@ -54,11 +55,10 @@ pub struct Log {
     pub(super) guards: TransactionGuards,
     /// See [`Log::set_restored_in`].
     pub(super) restored_in: Option<LeaderEpoch>,
+    /// See [`Log::set_stored_batch`].
+    pub(super) stored_batch: Weak<StoredBatch>,
     /// The latest batches.
     pub(super) tail: Tail,
-    /// The `.log` file of the last segment. `None` if nothing was appended to it yet, or if the
-    /// broker's logs already hold the maximum number of files.
-    pub(super) active: Option<HeldFile>,
     /// Maximum timestamp of the first batch in the last segment that has a timestamp.
     pub(super) active_since_ms: Option<i64>,
     /// Offsets that were lost to damage, in ascending order.
@@ -98,6 +98,7 @@ pub struct Log {
 /// The cache would otherwise keep the files of a deleted log open, and so occupy their disk space.
 impl Drop for Log {
     fn drop(&mut self) {
+        self.context.detach();
         for segment in &self.segments {
             self.files.forget(&segment.log_path());
             self.files.forget(&segment.frames_path());
@@ -118,6 +119,7 @@ pub(crate) struct JobContext {
     pub(super) checkpoint: CheckpointFile,
     pub(super) pending: PendingSwap,
     pub(super) deferred: DeferredSyncs,
+    pub(super) writes: Arc<WriteQueue>,
 }
 
 /// Creates a file that tells the next open not to trust the page cache, if `error` requires it. The
@@ -169,7 +171,7 @@ impl Log {
     pub fn acknowledged(&self) -> Offset {
         match self.options.flush {
             FlushPolicy::Ack => self.durable().offset(),
-            _ => self.log_end(),
+            _ => self.positions.written(),
         }
     }
 
@@ -314,6 +316,11 @@ impl Log {
         }
     }
 
+    /// Removes the acknowledged batches from the cache, for a log without readers.
+    pub fn release_acknowledged(&mut self) {
+        self.tail.remove_below(self.acknowledged());
+    }
+
     /// Releases the memory and the open files that an idle log does not need.
     pub fn release_memory(&mut self) {
         self.tail.clear();
@@ -324,7 +331,7 @@ impl Log {
         if self.positions.durable().offset() == self.positions.end()
             && let Some(segment) = self.segments.last()
         {
-            self.active = None;
+            self.context.writes.release_file();
             self.files.forget(&segment.log_path());
             self.files.forget(&segment.frames_path());
         }
@@ -348,12 +355,13 @@ impl Log {
         self.fence_on_error(|| self.context.checkpoint.write(change))
     }
 
-    /// Performs a change on disk. If it fails, the log is fenced.
+    /// Performs a change on disk, after the queued ones. If it fails, the log is fenced.
     pub(super) fn fence_on_error<T>(
         &self,
         change: impl FnOnce() -> Result<T, DiskError>,
     ) -> Result<T, LogError> {
         self.context.check()?;
+        self.context.write_queued()?;
         change().map_err(|error| self.context.fence(error).into())
     }
 }

@@ -1,7 +1,7 @@
 //! Caches the latest batches in memory, so that consumers that keep up are served without disk
 //! reads.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::Range};
 
 use bytes::Bytes;
 use common::Offset;
@@ -60,9 +60,12 @@ impl Tail {
     }
 
     fn shrink(&mut self) {
-        while self.bytes > self.bytes_max
-            && let Some(oldest) = self.batches.pop_front()
-        {
+        let bytes_max = self.bytes_max;
+        self.remove_while(|bytes, _| bytes > bytes_max);
+    }
+
+    fn remove_while(&mut self, must_go: impl Fn(usize, &EncodedBatch) -> bool) {
+        while let Some(oldest) = self.batches.pop_front_if(|oldest| must_go(self.bytes, oldest)) {
             self.bytes -= ENTRY_BYTES + oldest.len();
             self.from = oldest.end;
         }
@@ -82,22 +85,34 @@ impl Tail {
         self.from = end;
     }
 
+    /// Discards the batches below `end`.
+    pub(super) fn remove_below(&mut self, end: Offset) {
+        self.remove_while(|_, oldest| oldest.end <= end);
+    }
+
+    /// Returns the batches that end within `offsets`, or `None` if the first is not in memory.
+    pub(super) fn range(&self, offsets: Range<Offset>) -> Option<impl Iterator<Item = &EncodedBatch>> {
+        let Range { start, end } = offsets;
+        if start < self.from {
+            return None;
+        }
+        // Most reads are at the end, and each step of a binary search would miss the CPU cache.
+        let first = match self.batches.iter().rev().take(RECENT_BATCHES).position(|batch| batch.end <= start)
+        {
+            Some(later) => self.batches.len() - later,
+            None => self.batches.partition_point(|batch| batch.end <= start),
+        };
+        Some(self.batches.range(first..).take_while(move |batch| batch.end <= end))
+    }
+
     /// Returns the batches starting with the one that contains `from`, and their end offset. They
     /// end below `limit` and total at most `bytes_max`, but there is always at least one. Returns
     /// `None` if the first of them is not in memory.
     pub(super) fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Option<(Vec<Bytes>, Offset)> {
-        if from < self.from {
-            return None;
-        }
-        // Most reads are at the end, and each step of a binary search would miss the CPU cache.
-        let first = match self.batches.iter().rev().take(RECENT_BATCHES).position(|batch| batch.end <= from) {
-            Some(later) => self.batches.len() - later,
-            None => self.batches.partition_point(|batch| batch.end <= from),
-        };
         let mut pieces = Vec::new();
         let mut end = from;
         let mut bytes = 0;
-        for batch in self.batches.range(first..).take_while(|batch| batch.end <= limit) {
+        for batch in self.range(from..limit)? {
             bytes += batch.len();
             if bytes > bytes_max && !pieces.is_empty() {
                 break;

@@ -24,3 +24,4 @@ mod start_over;
 mod support;
 mod transactions;
 mod unapplied;
+mod write_behind;

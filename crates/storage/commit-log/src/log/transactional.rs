@@ -10,7 +10,7 @@ use record_batch::{
     ProducerStamp, TransactionResult,
 };
 
-use super::{AppendedBatch, Log, Origin, ReadPlan, RejectedBatch, transaction_guards::TransactionGuard};
+use super::{AppendedBatch, BatchRead, Log, Origin, RejectedBatch, transaction_guards::TransactionGuard};
 use crate::{
     derived::{Admission, MarkerAdmission, OpenTransaction, ProducerError, TransactionVersion},
     error::LogError,
@@ -85,11 +85,28 @@ impl Log {
         later.map_or_else(|| self.log_end(), |(_, start)| *start)
     }
 
+    /// Plans the read without which an append of `batch` or [`Log::has_batch`] would block.
+    pub fn plan_retry_read(&self, producer: ProducerId, batch: &[u8]) -> Option<Box<BatchRead>> {
+        if self.restored_in.is_none() && !producer.is_of_request() {
+            return None;
+        }
+        let mut read = None;
+        let _ = self.derived.producers.check_batch(
+            &BatchHeader::parse(batch).ok()?,
+            self.restored_end(),
+            |known| {
+                read = self.plan_batch_read(known.base_offset);
+                true
+            },
+        );
+        read
+    }
+
     /// Reads the batch at `offset`. Returns its header, and whether the rest equals that of
     /// `batch`. Only retries whose first attempt is in doubt need this read.
     fn compare_stored(&self, batch: &[u8], offset: Offset) -> Option<(BatchHeader, bool)> {
-        let read = self.plan_read(offset, self.log_end(), 1).and_then(ReadPlan::read).ok()?;
-        let (stored, _) = Batch::split_first(read.pieces.first()?).ok()?;
+        let bytes = self.read_batch(offset)?;
+        let (stored, _) = Batch::split_first(&bytes).ok()?;
         let is_equal = stored.bytes().get(HEADER_BYTES..) == batch.get(HEADER_BYTES..);
         (stored.header().base_offset == offset).then(|| (*stored.header(), is_equal))
     }

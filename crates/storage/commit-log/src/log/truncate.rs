@@ -8,6 +8,7 @@
 
 use std::ops::Range;
 
+use common::Mutant;
 use common::Offset;
 use record_batch::Batch;
 
@@ -15,6 +16,7 @@ use super::{
     Log, consistency::Inconsistency, positions::Positions, read::with_index, recovery_point::Snapshots,
     start_over::OLD_SUFFIX, unapplied::UnappliedLoss,
 };
+use crate::write_queue::SegmentFile;
 use crate::{
     checkpoint::{Checkpoint, State, decode_derived, encode_derived, read_snapshot, write_snapshot},
     derived::{BatchSummary, DerivedState},
@@ -39,6 +41,9 @@ impl Log {
             return Err(LogError::OutOfRange { offset: to, range });
         }
         self.begin_changes()?;
+        // No queued batch may reach a file after the truncation.
+        self.context.write_queued()?;
+        let late = Mutant::WriteAfterTruncation.is_active().then(|| self.plan_read(to, range.end, 1)?.read());
         self.guards.clear();
         let index = self.segment_of(to);
         let Some(segment) = self.segments.get(index) else { return Ok(range.end) };
@@ -65,6 +70,9 @@ impl Log {
         if self.context.checkpoint.current().state == State::Truncating {
             self.change_checkpoint(|next| next.state = State::Open)?;
         }
+        for piece in late.into_iter().flatten().flat_map(|read| read.pieces) {
+            self.context.writes.append(SegmentFile::Log(kept.base), kept.size.into(), piece);
+        }
         self.active_since_ms = first_timestamp_ms;
         self.segments.push(kept);
         self.derived = derived;
@@ -75,7 +83,8 @@ impl Log {
         self.tail.restart(end);
         self.missing.retain(|missing| missing.start < end);
         self.unapplied = unapplied.map(Box::new).or_else(|| self.unapplied.take());
-        self.forget_unapplied()?;
+        self.forget_unapplied();
+        self.context.write_queued()?;
         Ok(end)
     }
 
@@ -104,7 +113,7 @@ impl Log {
             commit(next);
         })?;
         let keeps_copy = self.context.checkpoint.current().state == State::StartingOver;
-        self.active = None;
+        self.context.writes.release_file();
         let segments = std::mem::take(&mut self.segments);
         let snapshots = self.snapshots.retain(|_| false);
         self.fence_on_error(|| {
@@ -129,7 +138,7 @@ impl Log {
         self.missing.clear();
         self.unapplied = None;
         self.tail.restart(start);
-        self.roll(start)?;
+        self.roll(start);
         self.snapshots = Snapshots::default();
         if self.derived.producers.len() > 0 {
             // A later truncation cannot derive these producers from batches.
@@ -274,7 +283,7 @@ impl Log {
     }
 
     fn remove_segments_after(&mut self, index: usize, end: Offset) -> Result<(), LogError> {
-        self.active = None;
+        self.context.writes.release_file();
         let gone = self.snapshots.retain(|base| base <= end);
         self.fence_on_error(|| {
             self.remove_snapshots(&gone)?;
@@ -295,7 +304,7 @@ impl Log {
     fn sync_segments(&mut self) -> Result<(), LogError> {
         for segment in self.segments.iter_mut().filter(|segment| segment.synced < segment.size) {
             let synced = segment
-                .store_frames(&self.files, 0)
+                .store_frames(&self.files)
                 .and_then(|()| segment.sync_frames(&self.files))
                 .and_then(|()| segment.sync_log(&self.files));
             synced.map_err(|error| self.context.fence(error))?;
@@ -317,6 +326,15 @@ impl Log {
             kept.synced = kept.size;
             Ok(())
         })
+    }
+
+    pub(super) fn queue_snapshot_removal(&self, bases: Vec<Offset>) {
+        for base in bases {
+            let path = self.dir.join(file_name(base, "snapshot"));
+            self.queue_change(move |context| {
+                context.files.remove(&path).map_err(DiskError::during("remove", &path))
+            });
+        }
     }
 
     pub(super) fn remove_snapshots(&self, bases: &[Offset]) -> Result<(), DiskError> {

@@ -99,10 +99,9 @@ impl Log {
     }
 
     /// Forgets the loss when it is repaired and stored, or when the missing offsets were deleted.
-    pub(super) fn forget_unapplied(&mut self) -> Result<(), LogError> {
+    pub(super) fn forget_unapplied(&mut self) {
         if self.unapplied.take_if(|unapplied| !unapplied.affects(&self.missing)).is_some() {
-            self.change_checkpoint(|next| next.unapplied = None)?;
+            self.queue_change(|context| context.checkpoint.write(|next| next.unapplied = None));
         }
-        Ok(())
     }
 }

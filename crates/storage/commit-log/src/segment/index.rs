@@ -59,6 +59,7 @@ impl Segment {
         let frame = self.frame(files, last)?;
         cut.link = self.link;
         cut.owner = self.owner;
+        cut.writes.clone_from(&self.writes);
         cut.stored = count.min(self.stored);
         let in_tail = usize::try_from(count - cut.stored).unwrap_or(0);
         cut.tail = Arc::new(self.tail.iter().take(in_tail).copied().collect());
@@ -253,6 +254,7 @@ impl Segment {
         segment.link = self.link;
         segment.owner = self.owner;
         segment.retired = Arc::clone(&self.retired);
+        segment.writes.clone_from(&self.writes);
         let file = self.open_log(files)?;
         let end = segment.extend_from_log(file, u64::from(self.size), |_, _| Ok(Ok(())))?;
         segment.synced = segment.size.min(self.synced);

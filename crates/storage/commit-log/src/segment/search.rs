@@ -220,7 +220,9 @@ mod tests {
         }
         (segment.size, segment.end, segment.tail) =
             (position, Offset(100) + i64::from(delta), Arc::new(frames));
-        segment.store_frames(files, usize::try_from(tail).unwrap()).unwrap();
+        let writes = Arc::default();
+        segment.queue_frames(&writes, usize::try_from(tail).unwrap());
+        writes.write(files, segment.dir(), false).unwrap();
         segment
     }
 

@@ -6,10 +6,12 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use bytes::Bytes;
 use common::Offset;
 use record_batch::{BatchHeader, HEADER_BYTES};
 
 use super::frame::{FRAME_BYTES, Frame, OwnerTag};
+use crate::write_queue::{SegmentFile, WriteQueue};
 use crate::{
     checkpoint::ListedSegment, derived::EpochLink, disk::DiskFile, error::DiskError, open_files::OpenFiles,
 };
@@ -44,7 +46,7 @@ pub(crate) struct Segment {
     pub(crate) synced: u32,
     /// Maximum timestamp of the records in ms; -1 without records.
     pub(crate) max_timestamp_ms: i64,
-    /// Number of frames in `.frames`.
+    /// Number of frames that are in `.frames` or queued for it.
     pub(super) stored: u32,
     /// The frames that are not written yet.
     pub(super) tail: Arc<Vec<Frame>>,
@@ -56,6 +58,8 @@ pub(crate) struct Segment {
     pub(crate) owner: Option<OwnerTag>,
     /// Shared by all snapshots of the same files. See [`Segment::retire`].
     pub(super) retired: Arc<OnceLock<Retired>>,
+    /// Has the bytes that the files lack. `None` until this process queues some.
+    pub(super) writes: Option<Arc<WriteQueue>>,
 }
 
 /// The open files of a segment that was replaced or deleted. Existing snapshots still read them.
@@ -81,13 +85,20 @@ impl Segment {
             link: EpochLink::UNKNOWN,
             owner: None,
             retired: Arc::default(),
+            writes: None,
         }
     }
 
     /// Returns a snapshot that can only be synced. While a clone exists, an append has to copy the
     /// frames in memory.
     pub(crate) fn snapshot_for_sync(&self) -> Self {
-        Self { dir: Arc::clone(&self.dir), tail: Arc::default(), retired: Arc::clone(&self.retired), ..*self }
+        Self {
+            dir: Arc::clone(&self.dir),
+            tail: Arc::default(),
+            retired: Arc::clone(&self.retired),
+            writes: self.writes.clone(),
+            ..*self
+        }
     }
 
     /// Returns the entry of the segment in a checkpoint.
@@ -152,21 +163,51 @@ impl Segment {
         self.size = self.size.saturating_add(size);
     }
 
-    /// Writes the older frames once there are many. They are not synced here, because they are
-    /// needed only when the recovery point passes them.
-    pub(crate) fn trim_tail(&mut self, files: &OpenFiles) -> Result<(), DiskError> {
-        if self.tail.len() < TAIL_FRAMES_MAX { Ok(()) } else { self.store_frames(files, TAIL_FRAMES_MAX / 2) }
+    /// Creates a segment without batches, and queues the creation of its `.log` file.
+    pub(crate) fn queued(dir: Arc<Path>, base: Offset, writes: &Arc<WriteQueue>) -> Self {
+        writes.create(SegmentFile::Log(base));
+        Self { writes: Some(Arc::clone(writes)), ..Self::empty(dir, base) }
     }
 
-    /// Creates the `.frames` file if [`trim_tail`](Self::trim_tail) is likely to need it.
-    pub(crate) fn create_frames_early(&mut self, files: &OpenFiles) -> Result<(), DiskError> {
-        let is_due = self.stored == 0 && self.tail.len() >= TAIL_FRAMES_MAX / 8;
-        if is_due { self.store_frames(files, self.tail.len() - 1) } else { Ok(()) }
+    /// Adds a batch in two pieces and queues its write. `head` has at least the header.
+    pub(crate) fn queue_batch(
+        &mut self,
+        writes: &Arc<WriteQueue>,
+        header: &BatchHeader,
+        head: &Bytes,
+        body: &Bytes,
+    ) {
+        let Some(encoded) = head.first_chunk() else { return };
+        self.writes.get_or_insert_with(|| Arc::clone(writes));
+        let file = SegmentFile::Log(self.base);
+        writes.append(file, self.size.into(), head.clone());
+        if !body.is_empty() {
+            writes.append(file, u64::from(self.size) + head.len() as u64, body.clone());
+        }
+        self.push(encoded, header);
+        if self.tail.len() >= TAIL_FRAMES_MAX {
+            self.queue_frames(writes, TAIL_FRAMES_MAX / 2);
+        }
     }
 
-    /// Writes all frames except the last `keep`.
-    pub(crate) fn store_frames(&mut self, files: &OpenFiles, keep: usize) -> Result<(), DiskError> {
+    /// Queues the write of all frames except the last `keep`.
+    pub(crate) fn queue_frames(&mut self, writes: &Arc<WriteQueue>, keep: usize) {
         let count = self.tail.len().saturating_sub(keep);
+        if count == 0 {
+            return;
+        }
+        self.writes.get_or_insert_with(|| Arc::clone(writes));
+        let file = SegmentFile::Frames(self.base);
+        if self.stored == 0 {
+            writes.create(file);
+        }
+        writes.append(file, self.frames_file_bytes().unwrap_or(0), self.encode_tail(count).into());
+        self.drop_tail(count);
+    }
+
+    /// Writes all frames. None may be queued.
+    pub(crate) fn store_frames(&mut self, files: &OpenFiles) -> Result<(), DiskError> {
+        let count = self.tail.len();
         if count == 0 {
             return Ok(());
         }
@@ -215,7 +256,7 @@ impl Segment {
             .open(&path)
             .and_then(|file| if file.size()? == size { Ok(()) } else { file.truncate(size) })
             .map_err(DiskError::during("truncate", &path))?;
-        self.store_frames(files, 0)
+        self.store_frames(files)
     }
 
     /// Marks frames as stored if `on_disk`, which describes the same batches, has already written
@@ -235,13 +276,15 @@ impl Segment {
 
     pub(crate) fn open_log(&self, files: &OpenFiles) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = self.log_path();
-        self.open_file(files, &path, |retired| Some(Arc::clone(&retired.log)))
+        self.open_file(files, SegmentFile::Log(self.base), &path, |retired| Some(Arc::clone(&retired.log)))
             .map_err(DiskError::during("open", &path))
     }
 
     /// Opens the `.frames` file. Fails with `NotFound` if there is none.
     pub(super) fn open_frames(&self, files: &OpenFiles) -> io::Result<Arc<dyn DiskFile>> {
-        self.open_file(files, &self.frames_path(), |retired| retired.frames.clone())
+        self.open_file(files, SegmentFile::Frames(self.base), &self.frames_path(), |retired| {
+            retired.frames.clone()
+        })
     }
 
     /// Opens the path and then checks whether the segment was retired. If it was not, the opened
@@ -249,11 +292,15 @@ impl Segment {
     fn open_file(
         &self,
         files: &OpenFiles,
+        kind: SegmentFile,
         path: &Path,
         retired: impl Fn(&Retired) -> Option<Arc<dyn DiskFile>>,
     ) -> io::Result<Arc<dyn DiskFile>> {
-        let file =
-            if self.retired.get().is_none() { files.open(path) } else { Err(io::ErrorKind::NotFound.into()) };
+        let file = match &self.writes {
+            _ if self.retired.get().is_some() => Err(io::ErrorKind::NotFound.into()),
+            Some(writes) => writes.open(kind, || files.open(path)),
+            None => files.open(path),
+        };
         match self.retired.get() {
             Some(files) => retired(files).ok_or_else(|| io::ErrorKind::NotFound.into()),
             None => file,

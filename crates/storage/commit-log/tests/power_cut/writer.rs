@@ -124,8 +124,7 @@ fn flush(journal: &Arc<Journal>, logs: &[Mutex<Log>]) -> Result<(), LogError> {
         let mut direct = Vec::new();
         for log in logs {
             let mut locked = lock(log);
-            if let Some(flush) = locked.start_journal_flush()? {
-                group.add(flush)?;
+            if locked.start_journal_flush(&mut group)? {
                 members.push(log);
             } else if locked.journal_for_flush().is_none() {
                 direct.push(log);
@@ -169,6 +168,10 @@ fn write(log: &Mutex<Log>, cycle: u32, thread: u32, honest: bool) -> Result<(), 
         let batch = batch(cycle, thread, count);
         let results = lock(log).append(&[batch], epoch, Origin::Internal, 0)?;
         let Some(Ok(appended)) = results.first() else { break };
+        if count % 5 == 0 {
+            let job = lock(log).start_write();
+            job.run()?;
+        }
         while honest && lock(log).durable().offset() <= appended.last_offset {
             thread::park_timeout(POLL_INTERVAL);
         }

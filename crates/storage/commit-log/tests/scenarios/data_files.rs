@@ -161,7 +161,7 @@ fn documented_reader_replays_the_journal_with_python() {
         }
         let batch = BatchBuilder::default().record(n, None, None).build(Offset(0)).unwrap();
         log.append(&[batch.into()], LeaderEpoch(0), Origin::Internal, NOW_MS).unwrap();
-        group.add(log.start_journal_flush().unwrap().unwrap()).unwrap();
+        assert!(log.start_journal_flush(&mut group).unwrap());
         log.complete_flush(group.write().unwrap().unwrap().sync().unwrap().remove(0)).unwrap();
     }
     let expected = read_from_log(&log);

@@ -18,7 +18,7 @@ use crate::{
 };
 use replica_manager::{
     Partition,
-    testing::{ME, partition},
+    testing::{ME, flushing_leader, partition},
 };
 
 /// An owner of a partition, with the senders of its inputs.
@@ -124,8 +124,8 @@ async fn fetch(
 
 #[tokio::test]
 async fn offsets_are_visible_when_the_marker_is_committed() {
-    let settings = [("flush.policy".to_owned(), "os".to_owned())].into();
-    let partition = partition(&SimDisk::default(), &settings, &[], &[ME], &[ME]);
+    let tasks = runtime::Tasks::new();
+    let partition = flushing_leader(&tasks);
     let Bench { mut owner, requests, topics: _topics, _settings } = Bench::new(Arc::clone(&partition));
     let machine = GroupMachine::new(owner.config.borrow().clone(), owner.budget.clone());
     let serving = &mut Serving::new(&mut owner, machine);

@@ -126,14 +126,12 @@ fn a_partition_with_a_failed_disk_stays_active() {
 }
 
 #[test]
-fn maintenance_creates_the_index_before_an_append_needs_it() {
-    let disk = SimDisk::new();
-    let task = idle_broker(&disk);
-    let has_index = || disk.list(Path::new("0")).unwrap().iter().any(|file| file.name.ends_with(".frames"));
-    (0..30).for_each(|_| drop(append(&task)));
-    assert!(!has_index());
+fn a_round_queues_the_write_of_a_few_batches() {
+    let task = idle_broker(&SimDisk::new());
+    let partition = append(&task);
+    assert!(!partition.lock().write_queued);
     task.run_round(false);
-    assert!(has_index());
+    assert!(partition.lock().write_queued);
 }
 
 #[test]

@@ -15,7 +15,12 @@ use crate::{
 
 fn produce(partition: &Arc<Partition>) -> Result<i64, PartitionError> {
     let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap().into();
-    Ok(partition.produce(batch, Acks::All)?.appended.base_offset.0)
+    let produced = partition.produce(batch, Acks::All)?;
+    partition.write();
+    if let Some(Ok(Err(error))) = produced.ack.map(|mut ack| ack.try_recv()) {
+        return Err(error);
+    }
+    Ok(produced.appended.base_offset.0)
 }
 
 #[test]
@@ -25,14 +30,14 @@ fn a_disk_that_was_full_is_used_again() {
     assert_eq!(produce(&partition), Ok(0));
     partition.flush();
     disk.fail_after(0, Fault::Full);
-    assert!(matches!(produce(&partition), Err(PartitionError::NothingAppended(_))));
-    disk.clear_fault();
+    assert!(matches!(produce(&partition), Err(PartitionError::Storage(_))));
+    partition.flush();
     assert!(matches!(produce(&partition), Err(PartitionError::NothingAppended(_))), "the log stays fenced");
     Reopener::new(&partition).reopen_if_fenced();
-    assert_eq!(produce(&partition), Ok(1));
+    assert_eq!(produce(&partition), Ok(2), "followers may have the batch whose write failed");
     partition.flush();
     let end = partition.lock().running().unwrap().replica.high_watermark();
-    assert_eq!(end, Offset(2));
+    assert_eq!(end, Offset(3));
 }
 
 #[test]
@@ -131,6 +136,8 @@ fn attempts_pause_while_the_disk_stays_full() {
     let partition = leader(&disk, &[]);
     disk.fail_after(0, Fault::Full);
     assert!(produce(&partition).is_err());
+    partition.flush();
+    disk.set_full(true);
     let mut reopener = Reopener::new(&partition);
     reopener.reopen_if_fenced();
     let calls = disk.calls();
@@ -167,6 +174,7 @@ fn the_last_in_sync_replica_stays_in_the_isr() {
     let partition = leader(&disk, &[]);
     disk.fail_after(0, Fault::Full);
     assert!(produce(&partition).is_err());
+    partition.flush();
     disk.fail_after(0, Fault::Broken);
     Reopener::new(&partition).reopen_if_fenced();
     assert!(partition.storage_error().is_some());
@@ -185,6 +193,7 @@ fn a_follower_with_a_failed_disk_stops_fetching_and_leaves_the_isr() {
     let response = LeaderResponse::Records { high_watermark: Offset(0), log_start: Offset(0) };
     assert!(matches!(follower.apply_fetch(&asked, &response, &batch), Ok(FetchOutcome::Appended(_))));
     assert_eq!(follower.next_fetch(), NextFetch::AwaitFlush);
+    follower.write();
     disk.fail_after(0, Fault::Broken);
     follower.flush();
     assert_eq!(follower.next_fetch(), NextFetch::Idle, "the leader must not consider it caught up");
@@ -235,6 +244,7 @@ fn a_leader_sends_its_pending_proposal_after_its_disk_has_recovered() {
     partition.accept_fetch(&fetch).unwrap();
     disk.set_full(true);
     assert!(produce(&partition).is_err());
+    partition.flush();
     Reopener::new(&partition).reopen_if_fenced();
     let next_isr = || {
         let queued = partition.services.isr_proposals().take().now_or_never()?;

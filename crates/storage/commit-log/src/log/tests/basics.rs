@@ -6,7 +6,8 @@ use bytes::Bytes;
 use common::{LeaderEpoch, Offset};
 use record_batch::{Batch, BatchBuilder, BatchRules, InvalidBatch, ProducerId, ProducerStamp, TimestampType};
 
-use super::support::{DIR, Model, append, batch, check, open, options, read_all};
+use super::support::{DIR, Model, append, batch, check, open, options, read_all, write};
+use crate::write_queue::SegmentFile;
 use crate::{
     Log, LogError, LogOptions, OpenFiles, Origin, RejectedBatch, ReplicaError, RetentionOptions,
     TimestampMatch, TimestampSpec,
@@ -513,13 +514,13 @@ fn files_of_deleted_segments_remain_for_the_delay() {
     let end = log.log_end();
     assert_eq!(log.apply_retention(&all, None, end).unwrap(), 3);
     assert_eq!(delayed_files(), 6, "a `.log` and a `.frames` file per segment");
-    log.remove_deleted_files(5_000, 9).unwrap();
-    log.remove_deleted_files(5_999, 9).unwrap();
+    assert!(log.plan_file_removal(5_000, 9).is_none());
+    assert!(log.plan_file_removal(5_999, 9).is_none());
     assert_eq!(delayed_files(), 6);
     assert_eq!(log.apply_retention(&all, None, end).unwrap(), 3);
-    log.remove_deleted_files(6_000, 4).unwrap();
+    log.plan_file_removal(6_000, 4).unwrap().run().unwrap();
     assert_eq!(delayed_files(), 8, "only four of the older files are removed");
-    log.remove_deleted_files(7_000, 99).unwrap();
+    log.plan_file_removal(7_000, 99).unwrap().run().unwrap();
     assert_eq!(delayed_files(), 0);
     log.apply_retention(&all, None, end).unwrap();
     assert!(delayed_files() > 0);
@@ -568,7 +569,10 @@ fn idle_log_releases_files_and_memory() {
     let last = log.log_end() + -1;
     let is_busy = |log: &Log| {
         let in_memory = log.plan_read(last, log.log_end(), 1).unwrap().is_ready();
-        assert_eq!(log.active.is_some(), in_memory);
+        assert_eq!(
+            log.context.writes.held_file(SegmentFile::Log(log.segments.last().unwrap().base)).is_some(),
+            in_memory
+        );
         in_memory
     };
     for (now_ms, busy) in [(5, true), (1_004, true), (1_005, false), (1_006, false)] {
@@ -577,7 +581,10 @@ fn idle_log_releases_files_and_memory() {
     }
     append(&mut log, &[plain(0, 1)], EPOCH).unwrap();
     log.release_memory_if_idle(3_000, 1_000);
-    assert!(log.active.is_some(), "the log was not idle");
+    assert!(
+        log.context.writes.held_file(SegmentFile::Log(log.segments.last().unwrap().base)).is_some(),
+        "the log was not idle"
+    );
 }
 
 #[test]
@@ -589,6 +596,7 @@ fn the_cache_keeps_no_buffer_that_is_much_larger_than_its_batch() {
     let mut follower = new_log();
     append(&mut leader, &[crate::detach_batch(buffer.slice(..large.len()), buffer.len())], EPOCH).unwrap();
     assert_eq!(follower.append_replicated(&buffer.slice(..large.len())).unwrap(), Offset(400));
+    write(&mut follower).unwrap();
     assert!(buffer.is_unique());
     let read = follower.plan_read(Offset(0), Offset(400), 1).unwrap().read().unwrap();
     assert_eq!(read.size_bytes(), large.len());

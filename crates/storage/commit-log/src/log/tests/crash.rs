@@ -7,7 +7,8 @@ use common::{LeaderEpoch, Offset};
 use super::{
     compaction_rules::compact,
     support::{
-        DIR, Model, append, batch, check_recovered, commit_markers, keyed_batch, open, options, retain,
+        DIR, Model, append, append_in_memory, batch, check_recovered, commit_markers, keyed_batch, open,
+        options, retain,
     },
 };
 use crate::{
@@ -32,6 +33,7 @@ pub(super) fn run_operations(disk: &SimDisk, expected: &mut Expected) -> Result<
     let write = |log: &mut Log, expected: &mut Expected, seeds: std::ops::Range<u64>| {
         for seed in seeds {
             expected.model.append(&batch(seed), epoch);
+            let append = if seed % 4 == 0 { append } else { append_in_memory };
             append(log, &[batch(seed)], epoch)?;
         }
         Ok::<_, LogError>(())

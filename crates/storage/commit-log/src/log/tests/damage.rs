@@ -5,7 +5,7 @@ use std::path::Path;
 use common::{LeaderEpoch, Offset};
 use record_batch::{Batch, HEADER_BYTES};
 
-use super::support::{DIR, Model, append, batch, check, open, options, read_all};
+use super::support::{DIR, Model, append, batch, check, open, options, read_all, write};
 use crate::{
     Log, LogError,
     disk::{Disk, sim::SimDisk},
@@ -242,6 +242,7 @@ fn a_lost_segment_with_the_recovery_point_is_not_a_torn_tail() {
     let lost = log.segments.last().unwrap().clone();
     append(&mut log, &[batch(1)], LeaderEpoch(1)).unwrap();
     log.retire_last_segment().unwrap();
+    write(&mut log).unwrap();
     disk.remove(&lost.log_path()).unwrap();
     let offsets = lost.base..log.log_end();
     assert_eq!(open(&disk, options()).unwrap().0.missing(), [offsets]);

@@ -8,7 +8,7 @@ use std::{
 
 use common::{LeaderEpoch, Offset};
 
-use super::support::{Model, append, batch, check, check_recovered, options};
+use super::support::{Model, append_in_memory, batch, check, check_recovered, options, write};
 use crate::{
     Log, LogError, LogOptions, OpenFiles, RecoveryReport,
     disk::{
@@ -121,7 +121,7 @@ impl Process {
         let batch = batch(self.random.next_u64());
         let epoch = LeaderEpoch(self.epoch);
         self.expected[log].model.append(&batch, epoch);
-        append(&mut self.logs[log], &[batch], epoch)
+        append_in_memory(&mut self.logs[log], &[batch], epoch)
     }
 
     fn flush_directly(&mut self, log: usize) -> Result<(), LogError> {
@@ -136,9 +136,10 @@ impl Process {
         let mut group = Group::new(Arc::clone(&self.journal));
         let mut members = Vec::new();
         for log in 0..LOGS {
-            match self.logs[log].start_journal_flush()?.map(|flush| group.add(flush)) {
-                Some(Ok(())) => members.push(log),
-                _ => self.flush_directly(log)?,
+            if self.logs[log].start_journal_flush(&mut group)? {
+                members.push(log);
+            } else {
+                self.flush_directly(log)?;
             }
         }
         let written = group.write().ok().flatten();
@@ -154,6 +155,12 @@ impl Process {
 
     /// Appends a batch to each log and flushes them, `count` times.
     fn rounds(&mut self, count: usize) {
+        self.unwritten_rounds(count);
+        self.logs.iter_mut().for_each(|log| write(log).unwrap());
+    }
+
+    /// Like [`rounds`](Self::rounds), but only the journal gets the batches.
+    fn unwritten_rounds(&mut self, count: usize) {
         for _ in 0..count {
             (0..LOGS).for_each(|log| self.append(log).unwrap());
             self.flush(|_| Ok(())).unwrap();
@@ -177,7 +184,7 @@ impl Process {
 
     fn random_step(&mut self) -> Result<(), LogError> {
         let log = self.random.below(LOGS);
-        match self.random.below(12) {
+        match self.random.below(13) {
             0 => self.truncate(log)?,
             1 => self.append(log).and_then(|()| self.flush_directly(log))?,
             2 => {
@@ -187,6 +194,7 @@ impl Process {
             }
             3 | 4 => self.checkpoint(),
             5 => self.epoch += 1,
+            6 => write(&mut self.logs[log])?,
             _ => self.append(log)?,
         }
         Ok(())
@@ -269,6 +277,7 @@ fn an_interrupted_replay_can_be_repeated() {
         let mut process = Process { options: options(), ..Process::started(seed) };
         process.open_all().unwrap();
         process.rounds(8);
+        process.unwritten_rounds(4);
         for call in 0.. {
             let mut next = process.successor(Some(seed));
             next.disk.fail_after(call, fault);
@@ -287,21 +296,55 @@ fn an_interrupted_replay_can_be_repeated() {
 fn a_group_takes_one_write_and_one_sync() {
     let mut process = Process::started(0);
     process.rounds(1);
-    let calls = process.disk.calls();
+    for epoch in [0, 1] {
+        process.epoch = epoch;
+        let calls = process.disk.calls();
+        process.unwritten_rounds(1);
+        assert_eq!(process.disk.calls() - calls, 2);
+    }
+}
+
+#[test]
+fn a_checkpoint_frees_no_entries_that_are_not_written() {
+    for (seed, is_dropped, is_full) in (0..8).map(|bits| (bits & 1, bits & 2 > 0, bits & 4 > 0)) {
+        let mut process = Process::started(seed);
+        process.unwritten_rounds(8);
+        if is_dropped {
+            process.logs.clear();
+        }
+        process.disk.set_full(is_full);
+        process.checkpoint();
+        process.disk.set_full(false);
+        assert_eq!(process.journal.awaits_logs(), is_dropped || is_full);
+        assert!(!process.link(0).unwrap().follows_failed_sync(), "the segments need no copy");
+        process.successor(Some(seed)).recover();
+        process.recover();
+    }
+}
+
+#[test]
+fn an_interrupted_replay_into_a_closed_log_can_be_repeated() {
+    let mut process = Process::started(0);
     process.rounds(1);
-    assert_eq!(process.disk.calls() - calls, LOGS as u64 + 2);
-    // A new epoch adds the creation and the write of the index, but no sync.
-    process.epoch += 1;
-    let calls = process.disk.calls();
-    process.rounds(1);
-    assert_eq!(process.disk.calls() - calls, 3 * LOGS as u64 + 2);
+    process.logs.drain(..).for_each(|log| log.close().unwrap());
+    process.open_all().unwrap();
+    process.unwritten_rounds(2);
+    for call in 0.. {
+        let mut next = process.successor(Some(0));
+        next.disk.fail_after(call, Fault::PowerCut);
+        let is_complete = next.open_all().is_ok();
+        next.successor(Some(call)).recover();
+        if is_complete {
+            return;
+        }
+    }
 }
 
 #[test]
 fn large_flushes_and_a_full_journal_sync_the_segments() {
     let mut process = Process::started(0);
     (0..20).for_each(|_| process.append(0).unwrap());
-    assert!(process.logs[0].start_journal_flush().unwrap().is_none());
+    assert!(!process.logs[0].start_journal_flush(&mut Group::new(Arc::clone(&process.journal))).unwrap());
     process.rounds(60);
     let refused = process.journal.stats().refused_flushes;
     assert!(refused > 0);
@@ -483,7 +526,7 @@ fn a_flipped_bit_in_the_journal_shortens_a_log_only_by_the_last_group() {
 fn files_of_another_log_are_inconsistent() {
     let mut process = Process::started(0);
     let mut log = process.logs.remove(0);
-    append(&mut log, &[batch(1)], LeaderEpoch(0)).unwrap();
+    append_in_memory(&mut log, &[batch(1)], LeaderEpoch(0)).unwrap();
     log.close().unwrap();
     let is_inconsistent_as = |id| {
         let next = process.successor(None);

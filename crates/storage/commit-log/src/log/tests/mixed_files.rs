@@ -194,8 +194,7 @@ impl History {
                 journal.grow()?;
                 let mut group = Group::new(journal);
                 if kind < 16
-                    && let Some(flush) = log.start_journal_flush()?
-                    && group.add(flush).is_ok()
+                    && log.start_journal_flush(&mut group)?
                     && let Some(written) = group.write()?
                 {
                     for result in written.sync()? {

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::{
     compaction_rules::compact,
-    support::{Model, append, batch, check, check_recovered, keyed_batch, open, options, retain},
+    support::{Model, append_in_memory, batch, check, check_recovered, keyed_batch, open, options, retain},
 };
 use crate::{
     CheckpointJob, CheckpointResult, CompactionOptions, FlushJob, FlushResult, Log, LogStartJob,
@@ -254,7 +254,7 @@ impl Simulation {
         for batch in &batches {
             self.model.append(batch, self.epoch);
         }
-        append(&mut self.log, &batches, self.epoch)
+        append_in_memory(&mut self.log, &batches, self.epoch)
     }
 
     fn run_job(&mut self, step: &JobStep) -> Result<(), crate::LogError> {

@@ -49,9 +49,13 @@ fn log_with(dir: &Path, times: &[i64], header_ms: i64) -> Log {
 /// Applies a retention of one week after `days`. Returns whether the segment was deleted.
 fn is_deleted_after(log: &mut Log, days: i64) -> bool {
     let now_ms = now_ms() + days * DAY;
-    if let Some(check) = log.plan_age_check(&WEEK, now_ms).unwrap() {
+    if let Some(lookup) = log.plan_write_times(7 * DAY, now_ms) {
+        assert_eq!(log.expired_end(&WEEK, Some(now_ms), log.log_end()), Offset(0), "the age is unknown");
+        log.set_write_times(lookup.run().unwrap());
+    }
+    if let Some(check) = log.plan_age_check(&WEEK, now_ms) {
         log.complete_age_check(check.run().unwrap());
-        assert!(log.plan_age_check(&WEEK, now_ms).unwrap().is_none(), "the records are read only once");
+        assert!(log.plan_age_check(&WEEK, now_ms).is_none(), "the records are read only once");
     }
     let end = log.log_end();
     log.apply_retention(&WEEK, Some(now_ms), end).unwrap() > 0

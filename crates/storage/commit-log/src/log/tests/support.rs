@@ -148,11 +148,22 @@ impl Model {
     }
 }
 
+/// Appends batches and writes them.
 pub(super) fn append(log: &mut Log, batches: &[Bytes], epoch: LeaderEpoch) -> Result<(), LogError> {
+    append_in_memory(log, batches, epoch)?;
+    write(log)
+}
+
+pub(super) fn append_in_memory(log: &mut Log, batches: &[Bytes], epoch: LeaderEpoch) -> Result<(), LogError> {
     for result in log.append(batches, epoch, Origin::Internal, 0)? {
         result.unwrap();
     }
     Ok(())
+}
+
+/// Writes the queued changes, without a sync.
+pub(super) fn write(log: &mut Log) -> Result<(), LogError> {
+    log.start_write().run().map(|done| log.complete_write(done))
 }
 
 /// Applies the retention settings, after computing the expected log start offset.
@@ -162,6 +173,7 @@ pub(super) fn retain(
     retention: &RetentionOptions,
     now_ms: i64,
 ) -> Result<usize, LogError> {
+    write(log)?;
     let mut left = log.size_bytes();
     let mut segments = log.segments.iter().take(retention.segments_per_pass).peekable();
     let mut start = log.segments[0].base;

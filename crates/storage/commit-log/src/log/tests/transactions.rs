@@ -53,8 +53,8 @@ fn send(
     producer: ProducerStamp,
     guard: Option<&TransactionGuard>,
 ) -> Result<Offset, ProducerError> {
-    let appended = log.append_guarded(&[records(producer, 10)], EPOCH, Origin::Client, guard, 1_000).unwrap();
-    match appended.into_iter().next().unwrap() {
+    let appended = log.append_guarded(&records(producer, 10), EPOCH, Origin::Client, guard, 1_000).unwrap();
+    match appended {
         Ok(appended) => Ok(appended.base_offset),
         Err(RejectedBatch::Producer(error)) => Err(error),
         Err(error) => panic!("{error}"),
@@ -264,8 +264,8 @@ fn batches_of_coordinators_all_begin_at_sequence_zero() {
         let guard = Some(&guard).filter(|_| sent == 0);
         assert_eq!(log.check_transaction(producer, guard), Ok(()));
         let appended =
-            log.append_guarded(&[records(producer, 10)], EPOCH, Origin::Coordinator, guard, 0).unwrap();
-        assert_eq!(appended[0].as_ref().unwrap().base_offset, Offset(sent));
+            log.append_guarded(&records(producer, 10), EPOCH, Origin::Coordinator, guard, 0).unwrap();
+        assert_eq!(appended.unwrap().base_offset, Offset(sent));
     }
     assert!(matches!(log.check_transaction(stamp(1, 1, 0), None), Err(ProducerError::Fenced { .. })));
 }
@@ -311,8 +311,8 @@ fn a_lost_marker_does_not_expose_aborted_records() {
                 None => {
                     let guard = log.transaction_guard(stamp(id, 0, sequence), V1);
                     let batch = records(stamp(id, 0, sequence), 900);
-                    let sent = log.append_guarded(&[batch], EPOCH, Origin::Client, Some(&guard), 0).unwrap();
-                    assert!(sent[0].is_ok());
+                    let sent = log.append_guarded(&batch, EPOCH, Origin::Client, Some(&guard), 0).unwrap();
+                    assert!(sent.is_ok());
                 }
             }
             let stored = log.plan_read(before, log.log_end(), 1).unwrap().read().unwrap().pieces.concat();
@@ -335,7 +335,7 @@ fn a_lost_marker_does_not_expose_aborted_records() {
     let guard = log.transaction_guard(next, V1);
     let batch = records(next, 10);
     model.append(&batch, EPOCH);
-    assert!(log.append_guarded(&[batch], EPOCH, Origin::Client, Some(&guard), 0).unwrap()[0].is_ok());
+    assert!(log.append_guarded(&batch, EPOCH, Origin::Client, Some(&guard), 0).unwrap().is_ok());
     let end_offset = log.log_end();
     end(&mut log, &marker(1, 0, TransactionResult::Commit, V1)).unwrap();
     let stored = log.plan_read(end_offset, log.log_end(), 1).unwrap().read().unwrap().pieces.concat();
@@ -403,8 +403,7 @@ fn an_acknowledged_marker_survives_a_power_cut() {
         let write = |log: &mut Log, durable: &mut Offset| -> Result<(), LogError> {
             let producer = stamp(1, 0, 0);
             let guard = log.transaction_guard(producer, V2);
-            let _ =
-                log.append_guarded(&[records(producer, 3_000)], EPOCH, Origin::Client, Some(&guard), 0)?;
+            let _ = log.append_guarded(&records(producer, 3_000), EPOCH, Origin::Client, Some(&guard), 0)?;
             *durable = log.flush()?.offset();
             let _ = log.append_marker(&marker(1, 1, TransactionResult::Abort, V2), EPOCH, 1_000)?;
             *durable = log.flush()?.offset();
@@ -542,8 +541,8 @@ impl Replicas {
         let producer = stamp(id, client.epoch, client.next_sequence);
         let guard = client.open.is_empty().then(|| self.leader.transaction_guard(producer, V2));
         let batch = records(producer, 200);
-        let sent = self.leader.append_guarded(&[batch], EPOCH, Origin::Client, guard.as_ref(), 0).unwrap();
-        let offset = sent[0].as_ref().unwrap().base_offset;
+        let sent = self.leader.append_guarded(&batch, EPOCH, Origin::Client, guard.as_ref(), 0).unwrap();
+        let offset = sent.as_ref().unwrap().base_offset;
         client.open.push((offset, (id, client.epoch, client.next_sequence)));
         client.next_sequence += 1;
     }

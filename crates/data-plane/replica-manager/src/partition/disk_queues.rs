@@ -1,0 +1,247 @@
+//! The work that waits for one disk. Each data directory has its own queues and threads, so a disk
+//! that hangs stops only its own partitions.
+
+use std::{
+    path::Path,
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
+};
+
+use commit_log::{
+    DiskError,
+    journal::{Journal, JournalLink},
+};
+use runtime::lock::abort_if_poisoned;
+use tokio::sync::Notify;
+
+use super::sync_queues::SyncQueue;
+use crate::directories::read_log_id;
+
+/// The number of [checks](DiskQueues::check_progress) in a session timeout.
+pub(crate) const STALL_CHECKS: u32 = 6;
+
+/// The number of checks without progress for which an append waits for room. It then fails.
+#[derive(Debug, Clone, Copy)]
+#[repr(u32)]
+pub(crate) enum Patience {
+    /// Until the disk is stalled.
+    Producer = STALL_CHECKS,
+    /// Brief, because the wait stops the replication to all disks.
+    Follower = 1,
+}
+
+type JournaledDisk<T> = (Arc<Journal>, Arc<DiskQueues<T>>);
+
+/// The queues of all disks.
+#[derive(Debug)]
+pub(crate) struct SyncQueues<T> {
+    disks: OnceLock<Vec<JournaledDisk<T>>>,
+    /// Stands in until the threads have started.
+    unserved: Arc<DiskQueues<T>>,
+}
+
+impl<T> SyncQueues<T> {
+    pub(super) fn new() -> Self {
+        Self { disks: OnceLock::new(), unserved: Arc::new(DiskQueues::new(usize::MAX)) }
+    }
+
+    /// Adds the data directories. This must precede the opening of logs.
+    pub(crate) fn set_disks(&self, disks: Vec<JournaledDisk<T>>) {
+        self.disks.get_or_init(|| disks);
+    }
+
+    pub(crate) fn journals(&self) -> impl Iterator<Item = &Arc<Journal>> {
+        self.disks.get().into_iter().flatten().map(|(journal, _)| journal)
+    }
+
+    pub(crate) fn is_any_stalled(&self) -> bool {
+        self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_stalled())
+    }
+
+    pub(crate) fn is_any_paced(&self) -> bool {
+        self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_paced.load(Relaxed))
+    }
+
+    /// Returns the index of the disk with the log in `dir`.
+    pub(super) fn index_of(&self, dir: &Path) -> Option<usize> {
+        self.journals().position(|journal| dir.parent() == Some(journal.data_dir()))
+    }
+
+    pub(super) fn disk(&self, index: usize) -> &Arc<DiskQueues<T>> {
+        self.disks.get().and_then(|disks| disks.get(index)).map_or(&self.unserved, |(_, disk)| disk)
+    }
+
+    /// Returns the link for the log in `dir`. `None` if the log has no id. Blocks.
+    pub(crate) fn journal_link(&self, dir: &Path) -> Result<Option<JournalLink>, DiskError> {
+        let Some(journal) = self.index_of(dir).and_then(|index| self.journals().nth(index)) else {
+            return Ok(None);
+        };
+        let failed = |error| DiskError { action: "identify", path: dir.to_owned(), source: Arc::new(error) };
+        let log = read_log_id(dir).map_err(failed)?;
+        Ok(log.map(|log| JournalLink { journal: Arc::clone(journal), log }))
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct DiskQueues<T> {
+    /// For the next group of the journal.
+    pub(crate) group: Arc<SyncQueue<T>>,
+    /// For logs that sync their own files.
+    pub(crate) flushes: Arc<SyncQueue<T>>,
+    /// For logs whose segments lack batches.
+    pub(crate) writes: Arc<SyncQueue<T>>,
+    pub(crate) checkpoints: Arc<SyncQueue<T>>,
+    /// The memory of these batches.
+    pub(crate) unwritten_bytes: Arc<AtomicUsize>,
+    /// Whether the journal pauses between groups, because many partitions are written.
+    pub(crate) is_paced: AtomicBool,
+    unwritten_bytes_max: usize,
+    room: Notify,
+    progress: Mutex<Progress>,
+    /// The number of checks without progress.
+    idle_checks: AtomicU64,
+}
+
+/// Times are numbers of checks, so that a paused process does not blame its disk.
+#[derive(Debug, Default)]
+struct Progress {
+    now: u64,
+    /// The start of each unfinished operation, oldest first.
+    operations: Vec<u64>,
+    /// The last time at which there was room, or the unwritten bytes decreased.
+    drained: u64,
+}
+
+impl<T> DiskQueues<T> {
+    pub(crate) fn new(unwritten_bytes_max: usize) -> Self {
+        Self {
+            group: Arc::default(),
+            flushes: Arc::default(),
+            writes: Arc::default(),
+            checkpoints: Arc::default(),
+            unwritten_bytes: Arc::default(),
+            unwritten_bytes_max,
+            is_paced: AtomicBool::new(false),
+            room: Notify::new(),
+            progress: Mutex::default(),
+            idle_checks: AtomicU64::new(0),
+        }
+    }
+
+    /// Whether logs must write their batches without waiting for more.
+    pub(crate) fn is_short_of_memory(&self) -> bool {
+        self.unwritten_bytes.load(Relaxed) > self.unwritten_bytes_max / 2
+    }
+
+    fn has_room(&self) -> bool {
+        self.unwritten_bytes.load(Relaxed) < self.unwritten_bytes_max
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.has_exhausted(Patience::Producer)
+    }
+
+    fn has_exhausted(&self, patience: Patience) -> bool {
+        self.idle_checks.load(Relaxed) > patience as u64
+    }
+
+    /// Whether an append has to [wait](Self::wait_for_room).
+    pub(crate) fn is_congested(&self, patience: Patience) -> bool {
+        !self.has_room() && !self.has_exhausted(patience)
+    }
+
+    pub(crate) fn refuses_appends(&self, patience: Patience) -> bool {
+        self.has_exhausted(patience) && !self.has_room()
+    }
+
+    /// Waits until the disk has room for an append, or refuses it. Cancel safe.
+    pub(crate) async fn wait_for_room(&self, patience: Patience) {
+        while self.is_congested(patience) {
+            let changed = self.room.notified();
+            if self.is_congested(patience) {
+                changed.await;
+            }
+        }
+    }
+
+    /// Runs an operation for which producers may wait. Blocks.
+    pub(crate) fn watch<R>(&self, operation: impl FnOnce() -> R) -> R {
+        let mut progress = abort_if_poisoned(self.progress.lock());
+        let started = progress.now;
+        progress.operations.push(started);
+        drop(progress);
+        let unwritten_bytes = self.unwritten_bytes.load(Relaxed);
+        let result = operation();
+        let mut progress = abort_if_poisoned(self.progress.lock());
+        progress.operations.extract_if(.., |it| *it == started).next();
+        if self.has_room() || self.unwritten_bytes.load(Relaxed) < unwritten_bytes {
+            progress.drained = progress.now;
+        }
+        drop(progress);
+        if self.has_room() {
+            self.room.notify_waiters();
+        }
+        result
+    }
+
+    /// Decides whether the disk is stalled. Returns the result if it has changed.
+    pub(crate) fn check_progress(&self) -> Option<bool> {
+        let mut progress = abort_if_poisoned(self.progress.lock());
+        progress.now += 1;
+        // The batches of fenced logs can take all room without any running operation.
+        if self.has_room() {
+            progress.drained = progress.now;
+        }
+        let oldest = progress.operations.first().map_or(progress.drained, |it| progress.drained.min(*it));
+        let was_stalled = self.is_stalled();
+        self.idle_checks.store(progress.now - oldest, Relaxed);
+        let is_stalled = self.is_stalled();
+        self.room.notify_waiters();
+        (is_stalled != was_stalled).then_some(is_stalled)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn changes_within_timeout(disk: &DiskQueues<()>) -> Vec<bool> {
+        (0..=STALL_CHECKS).filter_map(|_| disk.check_progress()).collect()
+    }
+
+    #[test]
+    fn one_hanging_operation_is_a_stall_but_many_slow_ones_are_not() {
+        let disk = DiskQueues::new(100);
+        for _ in 0..3 {
+            disk.watch(|| assert!((0..STALL_CHECKS).all(|_| disk.check_progress().is_none())));
+        }
+        disk.watch(|| {
+            disk.watch(|| ());
+            assert_eq!(changes_within_timeout(&disk), [true]);
+            assert!(!disk.refuses_appends(Patience::Producer));
+        });
+        assert_eq!(disk.check_progress(), Some(false));
+    }
+
+    #[test]
+    fn appends_wait_for_room_and_fail_without_progress() {
+        for drains in [true, false] {
+            let disk = DiskQueues::new(100);
+            disk.unwritten_bytes.store(100, Relaxed);
+            let mut wait = Box::pin(disk.wait_for_room(Patience::Producer));
+            assert!((&mut wait).now_or_never().is_none());
+            if drains {
+                disk.watch(|| disk.unwritten_bytes.store(99, Relaxed));
+            } else {
+                assert_eq!(changes_within_timeout(&disk), [true]);
+            }
+            assert!(wait.now_or_never().is_some());
+            assert_eq!(disk.refuses_appends(Patience::Producer), !drains);
+        }
+    }
+}
