@@ -176,6 +176,7 @@ mod tests {
         let mut requests = RequestReader {
             stream: stream.split().0,
             frames: FrameReader::new(1 << 20),
+            request_bytes_max: 1 << 20,
             memory: Arc::default(),
             // Any wait in the middle of a request exceeds this timeout.
             stall_timeout: Duration::ZERO,
