@@ -63,6 +63,15 @@ impl Partition {
         drop(state);
         self.services.role_changes.add(self);
         self.wake_readers();
+        // Followers may have the unwritten batches, and only an open log continues a failed write.
+        if let Err(error) = running.log.start_write().run() {
+            let mut state = self.lock();
+            state.stage = Stage::Running(running);
+            self.storage_failed(&mut state, &error);
+            self.services.role_changes.add(self);
+            self.refresh_role(&mut state);
+            return Err(io::Error::other(error.to_string()));
+        }
         let dir = running.log.dir().to_owned();
         let (dir, result) = match running.log.close() {
             Ok(()) => move_files(&dir),
@@ -124,7 +133,7 @@ fn is_replaced(log: &Log, pointer: &TierPointer) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use commit_log::disk::sim::SimDisk;
+    use commit_log::disk::sim::{Fault, SimDisk};
     use common::Offset;
     use record_batch::BatchBuilder;
     use replica::Acks;
@@ -147,5 +156,16 @@ mod tests {
         });
         assert_eq!(result.unwrap_err().to_string(), "the target is full");
         assert_eq!((produce(), partition.high_watermark()), (Ok(Offset(1)), Some(Offset(1))));
+    }
+
+    #[test]
+    fn a_move_keeps_the_batches_that_cannot_be_written() {
+        let disk = SimDisk::new();
+        let partition = leader(&disk, &[]);
+        let batch = BatchBuilder::default().record(0, None, None).build(Offset(0)).unwrap();
+        partition.produce(batch.into(), Acks::All).unwrap();
+        disk.fail_after(0, Fault::Full);
+        assert!(partition.relocate(|_| panic!("the files are incomplete")).is_err());
+        assert_eq!(partition.lock().running().unwrap().log.log_end(), Offset(1));
     }
 }
