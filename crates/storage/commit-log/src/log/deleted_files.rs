@@ -59,7 +59,7 @@ impl Log {
             self.queue_change(move |JobContext { files, .. }| {
                 segment.retire(files)?;
                 if is_delayed {
-                    segment.rename_files(files, DELETED_SUFFIX).map(drop)
+                    segment.rename_files(files, DELETED_SUFFIX)
                 } else {
                     segment.remove_files(files)
                 }

@@ -5,11 +5,12 @@
 //! empty file whose name has a checksum of the log's id and that batch. A name takes no block, and
 //! the next flush makes it durable together with the name of the segment.
 
+use std::io::ErrorKind;
+
 use common::Offset;
 use record_batch::BatchHeader;
 
-use super::Log;
-use super::state::JobContext;
+use super::{Log, state::JobContext};
 use crate::{
     error::DiskError,
     journal::LogId,
@@ -59,7 +60,11 @@ impl Log {
                 files.remove(&path).map_err(DiskError::during("remove", &path))?;
             }
             let path = dir.join(mark.file_name());
-            files.create(&path).map_err(DiskError::during("create", &path))?;
+            match files.create(&path) {
+                // A failed attempt has created it.
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                created => drop(created.map_err(DiskError::during("create", &path))?),
+            }
             files.forget(&path);
             Ok(())
         });

@@ -340,20 +340,18 @@ impl Segment {
         self.open_frames(files).and_then(|file| file.sync()).map_err(DiskError::during("sync", &path))
     }
 
-    /// Appends `suffix` to the names of both files. Returns the new names.
-    pub(crate) fn rename_files(&self, files: &OpenFiles, suffix: &str) -> Result<Vec<PathBuf>, DiskError> {
-        let mut renamed = Vec::new();
+    /// Appends `suffix` to the names of both files.
+    pub(crate) fn rename_files(&self, files: &OpenFiles, suffix: &str) -> Result<(), DiskError> {
         for path in [self.frames_path(), self.log_path()] {
             let mut to = path.as_os_str().to_owned();
             to.push(suffix);
             match files.rename(&path, to.as_ref()) {
                 // The index can be missing.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 result => result.map_err(DiskError::during("rename", &path))?,
             }
-            renamed.push(to.into());
         }
-        Ok(renamed)
+        Ok(())
     }
 
     /// Removes both files.
