@@ -24,7 +24,6 @@ pub(super) struct JournalWriter {
     /// The partitions with a flush in the group.
     members: Vec<Arc<Partition>>,
     pace: GroupPace,
-
     waits: Waits,
 }
 

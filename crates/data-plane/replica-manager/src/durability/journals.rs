@@ -9,6 +9,7 @@ use commit_log::{
     disk::Disk,
     journal::{Journal, JournalOptions},
 };
+use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use tokio::{
     sync::Notify,
@@ -110,7 +111,15 @@ impl DirectoryJournal {
     }
 
     async fn detect_stalls(self: Arc<Self>, timeout: Duration, stop: StopSignal) {
+        let mut probe = Fuse::terminated();
         while stop.or(sleep(timeout / STALL_CHECKS)).await.is_some() {
+            if (probe.is_terminated() || (&mut probe).now_or_never().is_some()) && self.disk.needs_probe() {
+                let this = Arc::clone(&self);
+                // Only its duration matters. The logs report errors.
+                let write = move || data_dirs::check_disk(this.journal.data_dir(), true).is_ok();
+                let disk = Arc::clone(&self.disk);
+                probe = blocking::run(move || disk.watch(write)).fuse();
+            }
             let path = self.journal.data_dir().display();
             match self.disk.check_progress() {
                 Some(true) => tracing::error!(

@@ -30,7 +30,6 @@ impl Durability {
     pub(crate) fn start(tasks: &Tasks, services: &Arc<Services>, data_dirs: &[PathBuf]) -> Self {
         let settings = &services.settings;
         let unwritten_bytes_max = MemoryShare::LogCache.bytes() / 3 / data_dirs.len().max(1);
-
         let threads = |wanted: usize| wanted.min(DATA_DIRS_MAX / data_dirs.len().max(1));
         let mut journals = Vec::new();
         for dir in data_dirs {

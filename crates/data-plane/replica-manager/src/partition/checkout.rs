@@ -89,11 +89,10 @@ impl Partition {
     ) -> Result<T, PartitionError> {
         state.running()?.apply_heartbeats();
         let Running { log, replica, disk_error, follower_sessions, .. } = state.running()?;
-        let leads = replica.as_leader().is_some();
         let was_fenced = log.fence().is_some();
         let ended = Arc::new(OnceLock::new());
         let checkout = Stage::CheckedOut(Box::new(Checkout {
-            role: Some((replica.leader_epoch(), leads)),
+            role: Some((replica.leader_epoch(), replica.as_leader().is_some())),
             followed_leader: replica.as_follower().and_then(|follower| follower.leader()),
             proposal: replica.as_leader().and_then(|leader| leader.proposal().cloned()),
             high_watermark: replica.high_watermark(),
@@ -107,9 +106,7 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         };
         drop(state);
-        let work = || catch_unwind(AssertUnwindSafe(|| work(&mut running)));
-        // A leader must hand over if its disk hangs here.
-        let result = if leads { self.disk().watch(work) } else { work() };
+        let result = self.disk().probe_during(|| catch_unwind(AssertUnwindSafe(|| work(&mut running))));
         let mut state = self.lock();
         ended.get_or_init(|| ());
         // A panic under the lock closes the partition.
@@ -131,7 +128,6 @@ impl Partition {
             event(self, &mut state);
         }
         self.handle_append(&mut state);
-
         self.services.role_changes.notify(self);
         self.wake_readers();
         Ok(result)

@@ -103,6 +103,7 @@ pub(crate) struct DiskQueues<T> {
     progress: Mutex<Progress>,
     /// The number of checks without progress.
     idle_checks: AtomicU64,
+    long_operations: AtomicUsize,
 }
 
 /// Times are numbers of checks, so that a paused process does not blame its disk.
@@ -128,6 +129,7 @@ impl<T> DiskQueues<T> {
             room: Notify::new(),
             progress: Mutex::default(),
             idle_checks: AtomicU64::new(0),
+            long_operations: AtomicUsize::new(0),
         }
     }
 
@@ -185,6 +187,19 @@ impl<T> DiskQueues<T> {
             self.room.notify_waiters();
         }
         result
+    }
+
+    /// Runs an operation that can take long on a working disk, such as a repair. Blocks.
+    pub(crate) fn probe_during<R>(&self, operation: impl FnOnce() -> R) -> R {
+        self.long_operations.fetch_add(1, Relaxed);
+        let result = operation();
+        self.long_operations.fetch_sub(1, Relaxed);
+        result
+    }
+
+    /// Whether a small write must be [watched](Self::watch) in place of a long operation.
+    pub(crate) fn needs_probe(&self) -> bool {
+        self.long_operations.load(Relaxed) > 0
     }
 
     /// Decides whether the disk is stalled. Returns the result if it has changed.

@@ -83,13 +83,12 @@ impl Reopener {
         let options = log.options().clone();
         let journal = log.journal_link().cloned();
         drop(state);
-        wait_for_jobs();
-        // Followers may have the unwritten batches, so a leader must not lose them.
-        let opened = unwritten
-            .retry()
-            .map_err(Into::into)
-            .and_then(|()| Log::open_existing(&dir, Arc::clone(&partition.services.files), options, journal));
-
+        let opened = partition.disk().probe_during(|| {
+            wait_for_jobs();
+            // Followers may have the unwritten batches, so a leader must not lose them.
+            unwritten.retry()?;
+            Log::open_existing(&dir, Arc::clone(&partition.services.files), options, journal)
+        });
         if let Err(reason) =
             opened.map_err(|error| error.to_string()).and_then(|(log, _)| self.replace_log(log))
             && let Ok(running) = partition.lock().running()
@@ -130,19 +129,19 @@ impl Reopener {
             event = "partition.reopened", partition = %partition.name(), log_end = %log.log_end(),
             "the disk has recovered; the log accepts records again",
         );
-
         log.count_unwritten_in(Arc::clone(&partition.disk().unwritten_bytes));
-        running.log = log;
+        let fenced = std::mem::replace(&mut running.log, log);
         running.disk_error = None;
         self.schedule.failures = 0;
         // The request to leave the ISR may have been sent in place of a leader's own proposal.
         partition.services.isr_proposals.add(partition);
-        let Ok(running) = state.running() else { return Ok(()) };
         if let Running { log, replica: Replica::Follower(follower), .. } = running {
             follower.on_truncate(&LogView(log));
         }
         partition.handle_append(&mut state);
         partition.refresh_role(&mut state);
+        // Closing a file can wait for the disk.
+        drop((state, fenced));
         Ok(())
     }
 }

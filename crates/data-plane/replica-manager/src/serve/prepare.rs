@@ -93,8 +93,8 @@ impl<'a> ClientBatch<'a> {
             Ok((prepared, _memory)) => prepared,
             Err(busy) => {
                 // The producer's next batch must not overtake the retry of this one.
-                if let (Some(producer), Ok(running)) =
-                    (producer_of(self.sent), self.partition.lock().running())
+                if let Some(producer) = producer_of(self.sent)
+                    && let Ok(running) = self.partition.lock().running_for(|| Some(producer))
                 {
                     running.log.note_refused_producer(producer);
                 }

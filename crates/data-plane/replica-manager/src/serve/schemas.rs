@@ -178,7 +178,7 @@ impl SchemaCheck<'_> {
                 return Err(PartitionError::ReadOnly);
             }
             // Only the leader can know that the batch is not a retry.
-            let running = state.running().map_err(PartitionError::before_append)?;
+            let running = state.running_for(|| producer_of(sent))?;
             let (log, _) = running.serving_leader(&partition.services.session, now)?;
             retry.prepare(log, producer_of(sent), &prepared.batch)?;
             if log.has_batch(&prepared.batch) {

@@ -43,7 +43,7 @@ impl Partition {
     ) -> Result<Option<TransactionGuard>, PartitionError> {
         let now = self.services.now();
         let mut state = self.lock();
-        let running = state.running()?;
+        let running = state.running_for(|| Some(producer))?;
         let serving = running.serving_leader(&self.services.session, now).map(drop);
         let Running { log, producers, .. } = running;
         let pools = &self.services.producers;

@@ -80,6 +80,28 @@ fn a_refused_batch_is_not_overtaken() {
 }
 
 #[test]
+fn a_batch_that_got_no_guard_is_not_overtaken() {
+    let replica = leader(&SimDisk::new(), &[]);
+    let stamp = |base_sequence| ProducerStamp { id: ProducerId(7), epoch: 0, base_sequence };
+    let guard = |sequence| replica.transaction_guard(stamp(sequence), commit_log::TransactionVersion::V1);
+    assert!(during_checkout(&replica, || guard(0)).is_err());
+    let mut builder = BatchBuilder::default().producer(stamp(1)).transactional();
+    let batch = builder.record(0, None, None).build(Offset(0)).unwrap().into();
+    let prepared = crate::ClientBatch::new(&replica, &batch).prepare().unwrap();
+    assert!(replica.produce_prepared(prepared, Acks::All, guard(1).unwrap().as_ref()).is_err());
+}
+
+#[test]
+fn long_work_needs_a_probe_but_is_not_a_stall() {
+    let replica = leader(&SimDisk::new(), &[]);
+    let disk = replica.disk();
+    during_checkout(&replica, || {
+        assert!((0..100).all(|_| disk.check_progress().is_none() && disk.needs_probe()));
+    });
+    assert!(!disk.needs_probe());
+}
+
+#[test]
 fn an_isr_change_is_proposed_until_its_result_arrives() {
     let replica = partition(&SimDisk::new(), &Default::default(), &[], &[ME, OTHER], &[ME]);
     let fetch = FollowerFetch {
