@@ -68,11 +68,11 @@ impl Fetcher {
                 failures = 0;
             }
             let ended = tokio::select! {
-                            biased;
-                            ended = self.connect_and_follow(&mut failures) => ended,
-                            // A lost host leaves the connection open until the socket timeout.
-            () = self.context.image.wait_for_failure(self.leader) => Ok(()),
-                        };
+                biased;
+                ended = self.connect_and_follow(&mut failures) => ended,
+                // A lost host leaves the connection open until the socket timeout.
+                () = self.context.image.wait_for_failure(self.leader) => Ok(()),
+            };
             let Err(error) = ended else { continue };
             self.context.metrics.failed_fetches.inc();
             // A leader that shuts down closes its connections.
@@ -171,24 +171,24 @@ impl Fetcher {
             // While appends are behind, unread frames stay in the socket and slow the leader down.
             let has_room = receiver.queued_bytes < queued_bytes_max && receiver.congested.is_none();
             tokio::select! {
-                            read = inbox.read(&mut input), if has_room => {
-                                read?;
-                                received_at = Instant::now();
-                                metrics.fetches.inc();
-                            }
-                            ready = output.writable(), if is_blocked => ready?,
-                            () = receiver.wait_for_work() => {}
-                            () = &mut heartbeat => {
-                                is_heartbeat_due = true;
-                                inbox.release_spare();
-                                // Silence proves nothing while this side does not read.
-            if !has_room {
-                                    received_at = Instant::now();
-                                } else if received_at.elapsed() > options.socket_timeout {
-                                    return Err(io::Error::new(io::ErrorKind::TimedOut, "the leader does not respond"));
-                                }
-                            }
-                        }
+                read = inbox.read(&mut input), if has_room => {
+                    read?;
+                    received_at = Instant::now();
+                    metrics.fetches.inc();
+                }
+                ready = output.writable(), if is_blocked => ready?,
+                () = receiver.wait_for_work() => {}
+                () = &mut heartbeat => {
+                    is_heartbeat_due = true;
+                    inbox.release_spare();
+                    // Silence proves nothing while this side does not read.
+                    if !has_room {
+                        received_at = Instant::now();
+                    } else if received_at.elapsed() > options.socket_timeout {
+                        return Err(io::Error::new(io::ErrorKind::TimedOut, "the leader does not respond"));
+                    }
+                }
+            }
             // If a branch is always ready, the loop would never yield otherwise.
             tokio::task::consume_budget().await;
         }

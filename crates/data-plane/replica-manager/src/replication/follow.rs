@@ -119,7 +119,6 @@ impl Partition {
     ) -> Result<FetchOutcome, PartitionError> {
         let producers = leader_producers(response, records)?;
         let mut state = self.lock();
-
         let has_space = admit_replicated(self, &mut state, response, records);
         let Running { log, replica: Replica::Follower(follower), completeness, .. } = state.running()? else {
             return Ok(FetchOutcome::NoProgress);

@@ -237,17 +237,15 @@ impl Receiver {
         let room = OptionFuture::from(disk.as_deref().map(|it| it.wait_for_room(Patience::Follower)));
         let retry_at = self.retries.first().map(|(at, _)| (self.retried_at + RETRY_INTERVAL).max(*at));
         tokio::select! {
-                    biased;
-                    Some(job) = self.jobs.next() => self.finish_job(job),
-                    () = sleep_until(retry_at) => self.retry(),
+            biased;
+            Some(job) = self.jobs.next() => self.finish_job(job),
+            () = sleep_until(retry_at) => self.retry(),
             Some(()) = room => self.congested = None,
-                    // A round cannot handle the following work while the outbox is full. These
-                    // waits would
-        // then return at once, again and again. The work stays recorded until there is room.
-        () = self.changed.wait(), if can_send => {}
-                    () = self.assignment.wait_for_change(), if can_send => tokio::task::yield_now().await,
-                    () = tokio::task::yield_now(), if can_send && !self.to_visit.is_empty() => {}
-                }
+            // While the outbox is full, a round cannot take this work, so these waits would spin.
+            () = self.changed.wait(), if can_send => {}
+            () = self.assignment.wait_for_change(), if can_send => tokio::task::yield_now().await,
+            () = tokio::task::yield_now(), if can_send && !self.to_visit.is_empty() => {}
+        }
     }
 
     fn assign(&mut self, key: PartitionKey, partition: Option<Arc<Partition>>) {
