@@ -186,6 +186,40 @@ async fn a_broker_recovers_after_a_start_on_a_full_disk_as_root() {
     cluster.stop().await.unwrap();
 }
 
+/// With `ack`, the last record is only in the journal. With `os`, it is only in the page cache.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_broker_keeps_acknowledged_records_with_each_flush_policy() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut spec = ClusterSpec::new(testkit::dmq(), directory.path().join("cluster"));
+    (spec.nodes, spec.brokers) = (1, 1);
+    let mut cluster = LocalCluster::prepare(spec).await.unwrap();
+    cluster.start_all().await.unwrap();
+    cluster.wait_until_ready(DEADLINE).await.unwrap();
+    let metadata =
+        MetadataClient::new(HttpClient::default(), cluster.node_urls(), MetadataClientOptions::default());
+    let port = cluster.config().brokers[0].kafka_port.unwrap();
+    for policy in ["ack", "interval", "os"] {
+        let request = CreateTopicRequest {
+            topic_name: policy.to_owned(),
+            num_partitions: Some(1),
+            replication_factor: Some(1),
+            configs: [("flush.policy".to_owned(), policy.to_owned())].into(),
+            ..CreateTopicRequest::default()
+        };
+        metadata.call(&api::create_topic(&request)).await.unwrap();
+        let writer = producer(port);
+        for number in 0..20 {
+            write(&writer, policy, 0, &[number]).await.unwrap();
+        }
+        let broker = cluster.process_mut("broker-101").unwrap();
+        broker.kill().await.unwrap();
+        broker.start().await.unwrap();
+        let values = eventually("the log is open", DEADLINE, async || read(port, policy).await).await;
+        assert_eq!(values.len(), 20, "{policy}");
+    }
+    cluster.stop().await.unwrap();
+}
+
 /// The broker keeps its session and serves reads, other replicas take over its writes, and a
 /// partition without them refuses records before they fill the memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
