@@ -99,13 +99,15 @@ impl FollowerFeed {
     }
 
     /// Returns the status for the follower.
-    pub(super) fn status(&self) -> Result<LeaderStatus, PartitionError> {
+    pub(super) fn status(
+        &self,
+        state: &mut PartitionState,
+        now_ms: i64,
+    ) -> Result<LeaderStatus, PartitionError> {
         let me = self.partition.services.settings.broker_id;
-        let now_ms = self.partition.services.monotonic_ms();
-        let mut state = self.partition.lock();
         let is_throttled =
             state.desired.config.leader_throttled_replicas.contains(self.partition.name().partition, me);
-        let (log, leader) = leading_since(&mut state, &self.accepted)?;
+        let (log, leader) = leading_since(state, &self.accepted)?;
         Ok(LeaderStatus {
             log_start: log.log_start(),
             high_watermark: leader.high_watermark(),
@@ -116,9 +118,13 @@ impl FollowerFeed {
     }
 
     /// Plans a read for a follower. It includes records that the leader has not synced yet.
-    pub(super) fn plan_read(&self, from: Offset, max_bytes: usize) -> Result<PlannedRead, PartitionError> {
-        let mut state = self.partition.lock();
-        let (log, leader) = leading_since(&mut state, &self.accepted)?;
+    pub(super) fn plan_read(
+        &self,
+        state: &mut PartitionState,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Result<PlannedRead, PartitionError> {
+        let (log, leader) = leading_since(state, &self.accepted)?;
         let offsets = PartitionOffsets::at(&leader.positions(&LogView(log)));
         let plan = Some(log.plan_read(from, log.log_end(), max_bytes)?);
         Ok(PlannedRead { plan, ..PlannedRead::without_records(&self.partition, from, offsets) })

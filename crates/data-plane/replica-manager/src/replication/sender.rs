@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     partition::{ChangedPartitions, PartitionError, Watch, follower_session::FollowerSession},
-    serve::fetch::ReadRecords,
+    serve::fetch::{PlannedRead, ReadRecords},
 };
 
 /// The maximum size of the records in one message, except for a single larger batch.
@@ -209,16 +209,18 @@ impl Sender {
         if self.outbox.len() >= UNSENT_BYTES_MAX {
             return visits;
         }
-        while visits < VISITS_PER_ROUND && self.outbox.len() < READ_BYTES && self.serve(Lane::Changed) {
+        let now_ms = self.host.services().monotonic_ms();
+        while visits < VISITS_PER_ROUND && self.outbox.len() < READ_BYTES && self.serve(Lane::Changed, now_ms)
+        {
             visits += 1;
         }
         if visits > 0 && self.is_urgent && self.host.services().syncs.is_any_paced() {
             self.paused_until = Some(Instant::now() + ROUND_PAUSE);
         }
-        visits += usize::from(self.serve(Lane::Backlog));
+        visits += usize::from(self.serve(Lane::Backlog, now_ms));
         let mut lanes = [Lane::CatchingUp, Lane::Throttled];
         lanes.rotate_left(self.is_throttled_next.into());
-        if let Some(served) = lanes.into_iter().find(|lane| self.serve(*lane)) {
+        if let Some(served) = lanes.into_iter().find(|lane| self.serve(*lane, now_ms)) {
             self.is_throttled_next = served == Lane::CatchingUp;
             visits += 1;
         }
@@ -344,19 +346,20 @@ impl Sender {
     }
 
     /// Visits the next partition of a lane. Returns whether there was one.
-    fn serve(&mut self, lane: Lane) -> bool {
+    fn serve(&mut self, lane: Lane, now_ms: i64) -> bool {
         let Some(id) = self.is_open(lane).then(|| self.lane(lane).pop()).flatten() else { return false };
-        let result = self.visit(id, lane);
+        let result = self.visit(id, lane, now_ms);
         self.refuse_on_error(id, result);
         true
     }
 
     /// Sends the news of a partition, or moves it to the lane in which its records have to wait.
-    fn visit(&mut self, id: SubscriptionId, turn: Lane) -> Result<(), PartitionError> {
+    fn visit(&mut self, id: SubscriptionId, turn: Lane, now_ms: i64) -> Result<(), PartitionError> {
         let Some(subscription) = self.subscriptions.get_mut(&id).filter(|it| !it.is_reading) else {
             return Ok(());
         };
-        let status = subscription.feed.status()?;
+        let mut state = subscription.feed.partition.lock();
+        let status = subscription.feed.status(&mut state, now_ms)?;
         let (lane, window_bytes) = match status.is_awaited {
             true if subscription.has_backlog => (Lane::Backlog, self.window_bytes),
             true => (Lane::Changed, self.window_bytes),
@@ -368,8 +371,20 @@ impl Sender {
         subscription.has_backlog = subscription.next != status.log_end;
         let can_send = subscription.has_backlog && subscription.unconfirmed_bytes < window_bytes;
         if can_send && lane == turn {
-            return self.read(id, status);
+            let allowance = subscription.is_throttled.then_some(self.allowance);
+            let planned = allowed_bytes(&*self.host, &status, allowance)
+                .map(|max_bytes| subscription.feed.plan_read(&mut state, subscription.next, max_bytes));
+            drop(state);
+            match planned {
+                Ok(planned) => self.read(id, status, planned?)?,
+                Err(until) => {
+                    self.throttled_until = Some(until);
+                    self.lane(Lane::Throttled).add_first(id);
+                }
+            }
+            return Ok(());
         }
+        drop(state);
         // The records of a backlog bring the high watermark, but DeleteRecords waits for the start.
         let has_news = match subscription.sent_offsets {
             Some((start, _)) if subscription.has_backlog => start != status.log_start,
@@ -387,22 +402,17 @@ impl Sender {
     }
 
     /// Sends records from memory, or starts to read them on another thread.
-    fn read(&mut self, id: SubscriptionId, status: LeaderStatus) -> Result<(), PartitionError> {
-        let Some(subscription) = self.subscriptions.get_mut(&id) else { return Ok(()) };
-        let allowance = subscription.is_throttled.then_some(self.allowance);
-        let max_bytes = match allowed_bytes(&*self.host, &status, allowance) {
-            Ok(bytes) => bytes,
-            Err(until) => {
-                self.throttled_until = Some(until);
-                self.lane(Lane::Throttled).add_first(id);
-                return Ok(());
-            }
-        };
-        let planned = subscription.feed.plan_read(subscription.next, max_bytes)?;
+    fn read(
+        &mut self,
+        id: SubscriptionId,
+        status: LeaderStatus,
+        planned: PlannedRead,
+    ) -> Result<(), PartitionError> {
         if planned.is_ready() {
             self.send_records(id, &status, planned.read()?);
             return Ok(());
         }
+        let Some(subscription) = self.subscriptions.get_mut(&id) else { return Ok(()) };
         if !status.is_awaited {
             self.catching_up_bytes += READ_BYTES;
         } else if self.in_sync_reads < DISK_READS_MAX {
@@ -429,7 +439,8 @@ impl Sender {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return };
         subscription.is_reading = false;
         // A leader that has stepped down may have truncated the files during the read.
-        let current = subscription.feed.status();
+        let now_ms = self.host.services().monotonic_ms();
+        let current = subscription.feed.status(&mut subscription.feed.partition.lock(), now_ms);
         let result = current.and(records).and_then(|records| {
             if records.pieces.is_empty() {
                 // Another visit would repeat the read without a pause.

@@ -183,7 +183,6 @@ impl Log {
         let is_shared = records.len() <= COPY_BYTES_MAX.min(self.options.tail_bytes / 4);
         let copy = is_shared.then(|| Bytes::copy_from_slice(records));
         let records = copy.as_ref().unwrap_or(records);
-        let mut batches = Vec::new();
         let mut lacks_batches = false;
         let begins_at = self.begins_within(records);
         let mut end = begins_at.unwrap_or_else(|| self.log_end());
@@ -206,7 +205,7 @@ impl Log {
             lacks_batches |= base > end || (header.record_count == 0 && !header.attributes.is_control());
             end = header.next_offset();
             latest = latest.max(Some(header.leader_epoch));
-            batches.push((BatchSummary::of(&batch)?, records.slice_ref(batch.bytes())));
+            BatchSummary::of(&batch)?;
         }
         if let Some(start) = begins_at {
             self.reset_keeping_producers(start)?;
@@ -217,13 +216,14 @@ impl Log {
             // A repair must know that aborted transactions may be gone, under any later policy.
             self.mark_compacted(end);
         }
-        let has_large = batches.iter().any(|(_, bytes)| keeps_buffer(bytes));
-        for (applied, bytes) in batches {
-            let head = if is_shared || keeps_buffer(&bytes) { bytes } else { Bytes::copy_from_slice(&bytes) };
-            self.push_batch(
-                &applied,
-                EncodedBatch { end: applied.header.next_offset(), head, body: Bytes::new() },
-            );
+        let mut has_large = false;
+        for batch in Batch::all(records).map_while(Result::ok) {
+            let bytes = batch.bytes();
+            let is_large = keeps_buffer(bytes);
+            has_large |= is_large;
+            let head = if is_shared || is_large { records.slice_ref(bytes) } else { bytes.to_vec().into() };
+            let encoded = EncodedBatch { end: batch.header().next_offset(), head, body: Bytes::new() };
+            self.push_batch(&BatchSummary::of(&batch)?, encoded);
         }
         // The cache would keep the leader's whole response in memory. Few consumers read from a
         // follower, so a copy is not worth its time.

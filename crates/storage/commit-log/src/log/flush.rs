@@ -7,7 +7,7 @@
 //! the frames if recovery could not validate the headers without them. `recovery_point` advances
 //! the recovery point separately. A small flush can use the journal instead (`journal_flush`).
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use common::Offset;
 
@@ -22,8 +22,8 @@ use crate::{
 /// The progress of flushes.
 #[derive(Debug, Default)]
 pub(super) struct FlushState {
-    /// Identifies the running job.
-    running: Weak<()>,
+    /// Shared with the running job, and reused by the next one. A canceled job owns it alone.
+    ticket: Option<Arc<()>>,
     /// Number of files created, and how many of them a directory sync has covered.
     dir_changes: u64,
     dir_changes_synced: u64,
@@ -50,7 +50,11 @@ impl FlushState {
 
     /// Ignores the result of the running job.
     pub(super) fn cancel_job(&mut self) {
-        self.running = Weak::new();
+        self.ticket = None;
+    }
+
+    fn is_running(&self) -> bool {
+        self.ticket.as_ref().is_some_and(|ticket| Arc::strong_count(ticket) > 1)
     }
 
     /// Notes that everything was made durable by other means. The result of a running job is
@@ -136,7 +140,7 @@ impl FlushJob {
     }
 
     pub(crate) fn is_canceled(&self) -> bool {
-        Arc::weak_count(&self.ticket) == 0
+        Arc::strong_count(&self.ticket) == 1
     }
 
     pub(crate) fn context(&self) -> &Arc<JobContext> {
@@ -147,7 +151,7 @@ impl FlushJob {
 impl Log {
     /// Whether the flush policy requires a flush now. `now_ms` is the monotonic clock.
     pub fn flush_due(&mut self, now_ms: i64) -> bool {
-        if self.flush.running.strong_count() > 0 || self.log_end() == self.durable().offset() {
+        if self.flush.is_running() || self.log_end() == self.durable().offset() {
             return false;
         }
         let since = *self.flush.unsynced_since_ms.get_or_insert(now_ms);
@@ -172,7 +176,7 @@ impl Log {
         self.context.check()?;
         let durable = self.durable().offset();
         let end = self.log_end();
-        if end == durable || self.flush.running.strong_count() > 0 {
+        if end == durable || self.flush.is_running() {
             return Ok(None);
         }
         let sync_frames = self.flush.frames_required_end > durable;
@@ -180,8 +184,7 @@ impl Log {
             self.queue_frames_from(self.segment_of(durable));
         }
         self.prepare_checkpoint();
-        let ticket = Arc::new(());
-        self.flush.running = Arc::downgrade(&ticket);
+        let ticket = Arc::clone(self.flush.ticket.get_or_insert_default());
         let last = self.segments.last().map_or((end, 0), |last| (last.base, last.size));
         Ok(Some(FlushJob {
             ticket,
@@ -202,12 +205,11 @@ impl Log {
 
     /// Completes a flush. Returns the new durable offset.
     pub fn complete_flush(&mut self, done: FlushResult) -> Result<DurableOffset, LogError> {
-        let is_expected = self.flush.running.as_ptr() == Arc::as_ptr(&done.ticket);
+        let is_expected = self.flush.ticket.as_ref().is_some_and(|it| Arc::ptr_eq(it, &done.ticket));
         let Some(synced) = done.result?.filter(|_| is_expected) else {
             // The job was canceled, for example by a truncation.
             return Ok(self.durable());
         };
-        self.flush.cancel_job();
         let (last_base, last_size) = synced.last;
         let first = self.segment_of(self.durable().offset());
         for segment in self.segments.iter_mut().skip(first).take_while(|it| it.base <= last_base) {
