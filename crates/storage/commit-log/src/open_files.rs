@@ -5,7 +5,7 @@
 
 use std::{
     collections::HashMap,
-    io,
+    io, mem,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError,
@@ -178,30 +178,22 @@ impl OpenFiles {
 
     /// Opens an existing file.
     pub(crate) fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let (known, changes) = self.with(|open| {
-            let known = open.young.get(path).cloned().or_else(|| {
-                let (path, file) = open.old.remove_entry(path)?;
-                open.insert(path, Arc::clone(&file), self.generation_max);
-                Some(file)
-            });
-            (known, open.changes)
+        let (known, changes, _evicted) = self.with(|open| {
+            let evicted = open.old.remove(path).map(|file| open.insert(path, &file, self.generation_max));
+            (open.young.get(path).cloned(), open.changes, evicted)
         });
         if let Some(file) = known {
             return Ok(file);
         }
         let file = self.retry_with_fewer_files(|| self.disk.open(path))?;
-        self.with(|open| {
-            if open.changes == changes {
-                open.insert(path.to_owned(), Arc::clone(&file), self.generation_max);
-            }
-        });
+        self.with(|open| (open.changes == changes).then(|| open.insert(path, &file, self.generation_max)));
         Ok(file)
     }
 
     pub(crate) fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.forget(path);
         let file = self.retry_with_fewer_files(|| self.disk.create(path))?;
-        self.with(|open| open.insert(path.to_owned(), Arc::clone(&file), self.generation_max));
+        self.with(|open| open.insert(path, &file, self.generation_max));
         Ok(file)
     }
 
@@ -209,7 +201,7 @@ impl OpenFiles {
     fn retry_with_fewer_files<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match open() {
             Err(error) if is_out_of_files(&error) => {
-                drop(self.with(|known| (std::mem::take(&mut known.young), std::mem::take(&mut known.old))));
+                drop(self.with(|known| (mem::take(&mut known.young), mem::take(&mut known.old))));
                 open()
             }
             result => result,
@@ -255,28 +247,27 @@ impl OpenFiles {
         synced.map_err(|error| io::Error::other(format!("cannot sync its directory: {error}")))
     }
 
-    /// Removes a file from the cache. It is closed when its last user drops it.
-    pub(crate) fn forget(&self, path: &Path) {
+    /// Removes a file from the cache and returns it. It is closed when its last user drops it.
+    pub(crate) fn forget(&self, path: &Path) -> impl Sized + use<> {
         self.with(|open| {
             open.changes += 1;
             (open.young.remove(path), open.old.remove(path))
-        });
+        })
     }
 
+    /// All disks share this lock, and closing a file can wait for its disk. So `f` must return the
+    /// files that it removes.
     fn with<R>(&self, f: impl FnOnce(&mut Generations) -> R) -> R {
         f(&mut self.open.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 impl Generations {
-    fn insert(&mut self, path: PathBuf, file: Arc<dyn DiskFile>, generation_max: usize) {
-        if generation_max == 0 {
-            return;
-        }
-        if self.young.len() >= generation_max {
-            self.old = std::mem::take(&mut self.young);
-        }
-        self.young.insert(path, file);
+    /// Returns the files that leave the cache.
+    fn insert(&mut self, path: &Path, file: &Arc<dyn DiskFile>, generation_max: usize) -> impl Sized + use<> {
+        let is_full = self.young.len() >= generation_max;
+        let evicted = is_full.then(|| mem::replace(&mut self.old, mem::take(&mut self.young)));
+        (evicted, (generation_max > 0).then(|| self.young.insert(path.to_owned(), Arc::clone(file))))
     }
 }
 

@@ -166,11 +166,11 @@ impl WriteQueue {
     pub(crate) fn write(&self, files: &OpenFiles, dir: &Path, is_retry: bool) -> Result<(), DiskError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.state();
-        if is_retry && !state.changes.is_empty() {
-            (state.failure, state.held) = (None, None);
-        }
+        let is_retry = is_retry && !state.changes.is_empty();
+        state.failure.take_if(|_| is_retry);
         let count = if state.failure.is_none() { state.changes.len() } else { 0 };
-        drop(state);
+        let held = state.held.take_if(|_| is_retry);
+        drop((state, held));
         for _ in 0..count {
             // This reference is the last one, so memory and files are released without the lock.
             let Some(change) = self.state().changes.front().cloned() else { break };
@@ -181,7 +181,8 @@ impl WriteQueue {
             let mut state = self.state();
             if let Err(error) = result {
                 (state.failure, state.was_interrupted) = (Some(Box::new(error)), true);
-                state.held = None;
+                drop(state);
+                self.release_file();
                 break;
             }
             state.pop();
@@ -239,11 +240,11 @@ impl WriteQueue {
     }
 
     fn hold(&self, files: &OpenFiles, base: Offset, position: u64, file: &Arc<dyn DiskFile>) {
-        let mut state = self.state();
-        if state.held.as_ref().is_some_and(|(_, held)| Arc::ptr_eq(held.file(), file)) {
+        if self.held_file(SegmentFile::Log(base)).is_some_and(|held| Arc::ptr_eq(&held, file)) {
             return;
         }
-        state.held = None;
+        self.release_file();
+        let mut state = self.state();
         state.held = files.hold(file).map(|held| (base, held));
         let file = Arc::downgrade(file);
         state.descriptors.retain(|(.., known)| known.strong_count() > 0);
@@ -260,15 +261,15 @@ impl WriteQueue {
         candidates.find_map(|(.., file)| file.upgrade())
     }
 
-    /// Stops holding the file that was written last.
-    pub(crate) fn release_file(&self) {
-        self.state().held = None;
+    /// Stops holding the file that was written last, and returns it.
+    pub(crate) fn release_file(&self) -> Option<(Offset, HeldFile)> {
+        self.state().held.take()
     }
 
     /// Discards the changes, because the files may belong to another log from now on.
     pub(crate) fn discard(&self, dir: &Path) {
+        self.release_file();
         let mut state = self.state();
-        state.held = None;
         if !std::mem::take(&mut state.changes).is_empty() {
             state.set_bytes(0);
             state.failure = Some(Box::new(DiskError::during("use", dir)(io::ErrorKind::NotFound.into())));

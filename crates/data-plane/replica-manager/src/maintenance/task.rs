@@ -289,13 +289,13 @@ impl Partition {
         if running.log.options().tail_bytes != tail_bytes {
             running.log.set_options(LogOptions { tail_bytes, ..running.log.options().clone() });
         }
-        running.log.release_memory_if_idle(now.monotonic_ms, IDLE_MS);
+        let idle_files = running.log.release_memory_if_idle(now.monotonic_ms, IDLE_MS);
         if self.services.is_short_of_space(running.log.dir()) {
             running.log.expire_deleted_files();
         }
         let removal = running.log.plan_file_removal(now.monotonic_ms, DELETED_FILES_PER_ROUND);
-
         drop(state);
+        drop(idle_files);
         if let Some(removal) = removal
             && let Err(error) = removal.run()
         {

@@ -304,16 +304,17 @@ impl Log {
 
     /// [Releases memory](Log::release_memory) if nothing was appended for `idle_ms`. Call this
     /// method regularly. `now_ms` is the monotonic clock.
-    pub fn release_memory_if_idle(&mut self, now_ms: i64, idle_ms: i64) {
+    pub fn release_memory_if_idle(&mut self, now_ms: i64, idle_ms: i64) -> Option<impl Sized + use<>> {
         let end = self.log_end();
         match self.idle {
             (last_end, _) if last_end != end => self.idle = (end, Some(now_ms)),
             (_, Some(since_ms)) if now_ms.saturating_sub(since_ms) >= idle_ms => {
                 self.idle.1 = None;
-                self.release_memory();
+                return self.release_memory();
             }
             _ => {}
         }
+        None
     }
 
     /// Removes the acknowledged batches from the cache, for a log without readers.
@@ -321,20 +322,17 @@ impl Log {
         self.tail.remove_below(self.acknowledged());
     }
 
-    /// Releases the memory and the open files that an idle log does not need.
-    pub fn release_memory(&mut self) {
+    /// Releases the memory and the open files that an idle log does not need. Dropping the result
+    /// closes the files, which can wait for the disk.
+    pub fn release_memory(&mut self) -> Option<impl Sized + use<>> {
         self.tail.clear();
         for segment in &mut self.segments {
             segment.release_memory();
         }
         self.segments.shrink_to_fit();
-        if self.positions.durable().offset() == self.positions.end()
-            && let Some(segment) = self.segments.last()
-        {
-            self.context.writes.release_file();
-            self.files.forget(&segment.log_path());
-            self.files.forget(&segment.frames_path());
-        }
+        let last = self.segments.last().filter(|_| self.durable().offset() == self.positions.end())?;
+        let cached = [last.log_path(), last.frames_path()].map(|path| self.files.forget(&path));
+        Some((self.context.writes.release_file(), cached))
     }
 
     pub(crate) fn segments(&self) -> &[Segment] {

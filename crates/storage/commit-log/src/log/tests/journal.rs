@@ -400,7 +400,7 @@ fn entries_stay_until_their_log_is_opened_or_deleted() {
 fn a_checkpoint_notices_lost_writes_in_closed_files() {
     let mut process = Process::started(0);
     process.rounds(8);
-    process.logs.iter_mut().for_each(Log::release_memory);
+    process.logs.iter_mut().for_each(|log| drop(log.release_memory()));
     process.disk.damage(&dir(0).join("00000000000000000000.log"), |bytes| bytes.fill(0)).unwrap();
     process.checkpoint();
     assert!(process.logs[0].fence().is_some() && process.logs[1].fence().is_none());

@@ -228,7 +228,7 @@ impl Simulation {
                     self.log.rebuild_index(base)?;
                 }
             }
-            Step::ReleaseMemory => self.log.release_memory(),
+            Step::ReleaseMemory => drop(self.log.release_memory()),
             Step::Close => {
                 let (log, _) = open(&SimDisk::new(), options())?;
                 std::mem::replace(&mut self.log, log).close()?;
