@@ -161,9 +161,12 @@ impl Import {
                 range: log.log_start()..high_watermark,
             });
         }
-        let job = (start > log.log_start()).then(|| log.plan_log_start(start));
+        let job = log.plan_stored_log_start(start);
         drop(state);
-        job.map_or(Ok(0), |job| LogStartChange { partition: &self.partition, job }.run()).map(drop)
+        if !matches!(job, Ok(None)) {
+            LogStartChange { partition: &self.partition, job }.run()?;
+        }
+        Ok(())
     }
 
     /// Whether all in-sync replicas have stored the leader's log start. Until then, a failover can

@@ -255,8 +255,8 @@ impl Partition {
             Flush::sync_until(self, before)?;
             return self.delete_records(Some(before));
         }
-        if before > log.log_start() {
-            let job = log.plan_log_start(before);
+        let job = log.plan_stored_log_start(before);
+        if !matches!(job, Ok(None)) {
             drop(state);
             LogStartChange { partition: self, job }.run()?;
             state = self.lock();

@@ -59,8 +59,21 @@ impl Log {
         self.missing.retain(|missing| missing.end > start);
         self.positions.advance_log_start(start);
         self.derived.advance_start(start);
+        Ok(Some(self.log_start_job(start)))
+    }
+
+    /// Like [`Log::plan_log_start`], but returns `None` only if `start` is already stored. The job
+    /// of an earlier call may still be running.
+    pub fn plan_stored_log_start(&mut self, start: Offset) -> Result<Option<LogStartJob>, LogError> {
+        if start <= self.context.checkpoint.current().log_start {
+            return Ok(None);
+        }
+        Ok(self.plan_log_start(start)?.or_else(|| Some(self.log_start_job(start))))
+    }
+
+    fn log_start_job(&self, start: Offset) -> LogStartJob {
         let generation = self.context.checkpoint.generation();
-        Ok(Some(LogStartJob { context: Arc::clone(&self.context), generation, start }))
+        LogStartJob { context: Arc::clone(&self.context), generation, start }
     }
 
     /// Deletes up to `segments_max` segments below the log start offset and returns how many were

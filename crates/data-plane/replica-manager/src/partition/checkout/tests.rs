@@ -155,3 +155,14 @@ fn unsynced_records_are_deleted_while_producers_continue() {
     assert_eq!(replica.delete_records(None), Ok((Offset(1), Offset(1))));
     assert!(!disk.cancel_interruption());
 }
+
+#[test]
+fn a_repeated_deletion_succeeds_only_when_the_start_is_stored() {
+    let disk = SimDisk::new();
+    let replica = leader(&disk, &[]);
+    produce(&replica, 0).unwrap();
+    crate::testing::flush(&replica);
+    let _unfinished = replica.lock().running().unwrap().log.plan_log_start(Offset(1)).unwrap();
+    assert_eq!(replica.delete_records(Some(Offset(1))), Ok((Offset(1), Offset(1))));
+    assert_eq!(leader(&disk, &[]).lock().running().unwrap().log.log_start(), Offset(1));
+}
