@@ -20,6 +20,8 @@ from workloads import LOAD, WORKLOADS, grow_journal
 WARM_SHARE = 0.05
 # A result still rises if it improves by more than this factor.
 RISE = 1.03
+# Runs scatter by more than that, so a new JVM could otherwise seem warm by chance.
+FIRST_WARM_UP_SECONDS = 600
 
 
 def read_runs(path):
@@ -77,11 +79,12 @@ def is_warm(history):
 def warm_up(kafka, name, options):
     """Yields runs that do not count. Returns whether Kafka became warm in time."""
     history, deadline = [], time.monotonic() + options.warm_up
-    while not is_warm(history) and time.monotonic() < deadline:
+    is_young = lambda: time.monotonic() < kafka.created + FIRST_WARM_UP_SECONDS
+    while (is_young() or not is_warm(history)) and time.monotonic() < deadline:
         result = measure(kafka, name, options)
         history.append(result["values"])
         yield result | {"isCold": True}
-    return is_warm(history)
+    return is_warm(history) and not is_young()
 
 
 def compare(kafka, name, options, failures):

@@ -92,6 +92,7 @@ class Kafka(Cluster):
         super().__init__("kafka", "kafka-cluster.sh")
         self.security = self.dir / "tls"
         self.env = {"KAFKA_TLS": str(self.security)}
+        self.created = time.monotonic()
 
     def start(self):
         run(DMQ, "cert", "node", "broker-1", "--cluster-id", "kafka", "--host", "127.0.0.1",

@@ -96,7 +96,8 @@ class Results:
 
     def verdict(self, target):
         """Returns the value or ratio as a text, and whether it meets the target."""
-        value = self.median("dmq", target.workload, target.field)
+        key = ("dmq", target.workload, target.field)
+        value = max(self.values(*key), default=None) if target.field == "peakRssMiB" else self.median(*key)
         base = self.median(*target.of) if target.of else 1
         if value is None or not base:
             return "", "not measured"
