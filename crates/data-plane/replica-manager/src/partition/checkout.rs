@@ -112,7 +112,7 @@ impl Partition {
         // A panic under the lock closes the partition.
         let result = result.unwrap_or_else(|panic| resume_unwind(panic));
         let Stage::CheckedOut(checkout) = &mut state.stage else { return state.running().map(|_| result) };
-        checkout.refused.iter().for_each(|producer| running.log.note_refused_producer(*producer));
+        checkout.refused.iter().for_each(|producer| running.log.note_refused(*producer));
         if let Replica::Follower(follower) = &mut running.replica {
             follower.on_truncate(&LogView(&running.log));
         }

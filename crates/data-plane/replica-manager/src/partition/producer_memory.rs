@@ -221,7 +221,7 @@ impl ProducerMemory {
         let has_room = self.active_counts.room(owner, *class, PRODUCERS_KEPT) > 0;
         let max_bytes = if has_room { pools.active_max_bytes } else { 0 };
         let Some(charge) = pools.active.try_charge(owner, *class, PRODUCER_BYTES, max_bytes) else {
-            log.note_refused_producer(producer);
+            log.note_refused(producer);
             self.update(pools, log);
             let (place, remedy) = if has_room {
                 ("broker", "raise `producer.state.memory.max.bytes`")

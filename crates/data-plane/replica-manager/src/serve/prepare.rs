@@ -96,7 +96,7 @@ impl<'a> ClientBatch<'a> {
                 if let Some(producer) = producer_of(self.sent)
                     && let Ok(running) = self.partition.lock().running_for(|| Some(producer))
                 {
-                    running.log.note_refused_producer(producer);
+                    running.log.note_refused(producer);
                 }
                 Err(PartitionError::NothingAppended(busy.to_string()))
             }

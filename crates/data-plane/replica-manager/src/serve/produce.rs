@@ -107,26 +107,18 @@ impl Partition {
         if epoch.is_some_and(|epoch| epoch != leader.leader_epoch()) {
             return Err(PartitionError::NotLeader);
         }
-        if let Err(refused) = leader.check_produce(acks, now.monotonic_ms) {
-            log.note_refused(batch);
-            return Err(refused.into());
-        }
-        if let Some(fence) = log.fence() {
-            return Err(PartitionError::Storage(fence.to_string()).before_append());
-        }
-        let admitted = if is_client { admit_produced(self, log, batch.len()) } else { admit_to_memory(self) };
-        if let Err(refused) = admitted {
-            if let Some(producer) = producer {
-                log.note_refused_producer(producer);
+        let admit = || {
+            leader.check_produce(acks, now.monotonic_ms)?;
+            if let Some(fence) = log.fence() {
+                return Err(PartitionError::NothingAppended(fence.to_string()));
             }
-            return Err(refused);
-        }
-        let is_restoring = may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss();
-        if is_restoring && producer.is_some() {
-            log.note_refused(batch);
-            let why = "lost records are being restored, and this batch may be one of them; retry";
-            return Err(PartitionError::Storage(why.to_owned()).before_append());
-        }
+            if producer.is_some() && may_be_retry && leader.isr().len() > 1 && log.has_unapplied_loss() {
+                let why = "lost records are being restored, and this batch may be one of them; retry";
+                return Err(PartitionError::NothingAppended(why.to_owned()));
+            }
+            if is_client { admit_produced(self, log, batch.len()) } else { admit_to_memory(self) }
+        };
+        admit().inspect_err(|_| producer.into_iter().for_each(|producer| log.note_refused(producer)))?;
         retry.prepare(log, producer, batch)?;
         let appended = log
             .append_guarded(batch, leader.leader_epoch(), origin, guard, now.wall)
@@ -243,11 +235,11 @@ mod tests {
     }
 
     #[test]
-    fn a_transactional_batch_does_not_overtake_one_that_was_refused_during_a_restore() {
+    fn a_batch_does_not_overtake_a_refused_one() {
         let partition = leader_with_lost_batch(&[1, 2]);
         let send = |base_sequence| {
             let stamp = ProducerStamp { id: ProducerId(8), epoch: 0, base_sequence };
-            let mut builder = BatchBuilder::default().producer(stamp).transactional();
+            let mut builder = BatchBuilder::default().producer(stamp);
             let batch = builder.record(1_000, None, None).build(Offset(0)).unwrap();
             partition.produce(batch.into(), Acks::All).unwrap_err()
         };

@@ -188,7 +188,7 @@ impl SchemaCheck<'_> {
             if matches!(error, PartitionError::NothingAppended(_))
                 && let Some(producer) = producer_of(sent)
             {
-                log.note_refused_producer(producer);
+                log.note_refused(producer);
             }
             Err(error.clone())
         })

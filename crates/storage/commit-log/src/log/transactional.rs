@@ -47,17 +47,9 @@ impl Log {
         self.guards.invalidate();
     }
 
-    /// Records that a transactional batch was refused with a retriable error before it reached the
-    /// log. Later batches of the producer then get a retriable error, too, until this one arrives.
-    pub fn note_refused(&mut self, batch: &[u8]) {
-        let Ok(header) = BatchHeader::parse(batch) else { return };
-        if let Some(producer) = header.producer().filter(|_| header.attributes.is_transactional()) {
-            self.note_refused_producer(producer);
-        }
-    }
-
-    /// Like [`note_refused`](Self::note_refused), for any batch with a sequence number.
-    pub fn note_refused_producer(&mut self, producer: ProducerStamp) {
+    /// Records that a batch was refused with a retriable error before it reached the log. Later
+    /// batches of the producer then get a retriable error, too, until this one arrives.
+    pub fn note_refused(&mut self, producer: ProducerStamp) {
         self.guards.get(producer, TransactionVersion::V1);
     }
 

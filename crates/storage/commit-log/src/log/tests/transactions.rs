@@ -155,7 +155,7 @@ fn a_producer_continues_after_its_batches_were_deleted() {
 fn batches_after_a_refused_one_can_be_retried() {
     let mut log = new_log();
     begin(&mut log, stamp(1, 0, 0), V1);
-    log.note_refused(&records(stamp(1, 0, 1), 10));
+    log.note_refused(stamp(1, 0, 1));
     for sequence in 2..5 {
         let refused = ProducerError::EarlierBatchRefused { id: ProducerId(1), sequence, expected: 1 };
         assert_eq!(send(&mut log, stamp(1, 0, sequence), None), Err(refused));
@@ -171,7 +171,7 @@ fn batches_after_a_refused_one_can_be_retried() {
 fn a_marker_does_not_let_later_batches_overtake_a_refused_one() {
     let mut log = new_log();
     begin(&mut log, stamp(1, 0, 0), V2);
-    log.note_refused(&records(stamp(1, 1, 0), 10));
+    log.note_refused(stamp(1, 1, 0));
     end(&mut log, &marker(1, 1, TransactionResult::Commit, V2)).unwrap();
     let refused = ProducerError::EarlierBatchRefused { id: ProducerId(1), sequence: 1, expected: 0 };
     assert_eq!(send(&mut log, stamp(1, 1, 1), None), Err(refused));
