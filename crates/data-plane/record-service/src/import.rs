@@ -7,7 +7,6 @@ use common::{Offset, PartitionId};
 use futures_util::future::BoxFuture;
 use http_api::backups::{ImportQuery, ImportResponse};
 use replica_manager::{Import, Partition, PartitionError, PartitionEvent, TopicRef};
-use runtime::blocking;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout_at},
@@ -41,7 +40,7 @@ pub async fn prepare(
     // exact.
     if query.finish_at.is_some() {
         let import = Import::new(&replica);
-        if blocking::run(move || import.allowed_start(start)).await? < start {
+        if replica.run_on_disk(move || import.allowed_start(start)).await? < start {
             return Err(PartitionError::DeletionDisabled);
         }
     }
@@ -65,7 +64,7 @@ pub async fn append(
     let end = query.end;
     let bytes = records.len();
     let append = move || own.append(end, &own.trim_first(end, start, records));
-    let mut log_end = blocking::run(append).await?;
+    let mut log_end = replica.run_on_disk(append).await?;
     drop(memory);
     if let Some(earlier) = required_commit(end, log_end, bytes) {
         await_commit(replica, earlier).await?;
@@ -74,7 +73,7 @@ pub async fn append(
         && log_end >= end
     {
         let own = import.clone();
-        log_end = blocking::run(move || own.finish(finish_at)).await?;
+        log_end = replica.run_on_disk(move || own.finish(finish_at)).await?;
         await_commit(replica, log_end).await?;
         move_start(service, replica, start, confirm_metadata).await?;
         await_start(&import).await?;
@@ -105,7 +104,7 @@ async fn move_start(
         }
     }
     let import = Import::new(replica);
-    blocking::run(move || import.set_start(start)).await
+    replica.run_on_disk(move || import.set_start(start)).await
 }
 
 /// Returns the offset below which all records must be committed before the next request. `end` is

@@ -14,7 +14,6 @@ use replica_manager::{
     PartitionEvent, PartitionOffsets, ReadRecords, Reader, ReservedMemory,
 };
 use runtime::{
-    blocking,
     budget::{Owner, Turn},
     connections::current_client,
 };
@@ -213,11 +212,7 @@ pub(crate) async fn read_batches(
 ) -> Result<(PartitionOffsets, ReadRecords), PartitionError> {
     let reader = Reader { isolation, leader_epoch: None, last_fetched_epoch: None, from_follower: false };
     let planned = replica.plan_loaded_read(reader, from, bytes_max).await?;
-    let offsets = planned.offsets.clone();
-    if planned.is_ready() {
-        return Ok((offsets, planned.read()?));
-    }
-    Ok((offsets, blocking::run(move || planned.read()).await?))
+    Ok((planned.offsets.clone(), planned.load().await?))
 }
 
 async fn start_offset(

@@ -9,10 +9,7 @@ use common::Offset;
 use record_batch::{BatchError, BatchHeader};
 use replica::Isolation;
 use replica_manager::{FIRST_BATCH_BYTES, PartitionError, PlannedRead, ReadRecords, Reader};
-use runtime::{
-    blocking,
-    budget::{Account, Reservation},
-};
+use runtime::budget::{Account, Reservation};
 use share::{AcquiredRange, Acquisition, Owner, ReadBatch, ShareConfig};
 
 use crate::{GroupPartition, ShareReader};
@@ -187,8 +184,7 @@ async fn read(
 ) -> Result<Option<ReadRecords>, PartitionError> {
     let mut bytes = if planned.is_ready() { 0 } else { options.bytes_max.max(FIRST_BATCH_BYTES) };
     if memory.try_grow(reserved, bytes) {
-        let read =
-            if planned.is_ready() { planned.read()? } else { blocking::run(move || planned.read()).await? };
+        let read = planned.load().await?;
         bytes = read.size_bytes();
         if memory.try_grow(reserved, bytes) {
             reserved.shrink_to(bytes);

@@ -6,7 +6,6 @@ use common::{LeaderEpoch, MetadataVersion, Offset};
 use record_batch::Batch;
 use replica::Isolation;
 use replica_manager::{LeaderLog, Partition, PartitionError, PartitionEvent, Reader};
-use runtime::blocking;
 use tokio::sync::Notify;
 
 /// The maximum number of bytes to read from the end of the log. At least one batch is always read.
@@ -40,7 +39,7 @@ pub(super) async fn last_version(
         from_follower: false,
     };
     let planned = partition.plan_read(reader, Offset(range.end.0.saturating_sub(1)), READ_BYTES)?;
-    let mut read = blocking::run(move || planned.read()).await?;
+    let mut read = planned.load().await?;
     Ok(read.take_batches().iter().filter_map(|piece| version_in(piece)).next_back())
 }
 

@@ -13,7 +13,6 @@ use kafka_wire::messages::{
     delete_records::{DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicResult},
 };
 use replica_manager::{Partition, PartitionError, PartitionEvent, TopicRef};
-use runtime::blocking;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout_at},
@@ -107,7 +106,7 @@ async fn delete(
     let mut requested = before;
     loop {
         let own = Arc::clone(partition);
-        let (start, low_watermark) = blocking::run(move || own.delete_records(requested)).await?;
+        let (start, low_watermark) = partition.run_on_disk(move || own.delete_records(requested)).await?;
         if low_watermark >= start {
             return Ok(low_watermark);
         }

@@ -46,7 +46,6 @@ use replica_manager::{
     ReadRecords, Reader, TopicRef, Watch, replication::FollowerHandshake,
 };
 use runtime::{
-    blocking,
     budget::{Class, Reservation},
     cpu, spans,
 };
@@ -523,7 +522,7 @@ impl Fetch {
             result.missing_bytes = if is_first { needed } else { 0 };
             return Ok(ReadRecords::default());
         }
-        blocking::run(move || planned.read()).await
+        planned.load().await
     }
 
     fn reader(&self, requested: &FetchPartition) -> Reader {

@@ -12,7 +12,7 @@ use metadata_cache::{
     image::SharedImage,
 };
 use replica_manager::Partitions;
-use runtime::{Tasks, blocking, budget::PoolCollector, connections::current_client, memory::MemoryShare};
+use runtime::{Tasks, budget::PoolCollector, connections::current_client, memory::MemoryShare};
 use uuid::Uuid;
 
 use super::{
@@ -146,7 +146,9 @@ impl JobQueues {
         let partition = self.host.partition_of(queue)?;
         let partition = self.host.partition(partition)?;
         let Some(offset) = body.offsets.get(index).copied() else { return Ok(None) };
-        blocking::run(move || bodies::read_chunk(&partition, offset)).await
+        let replica = Arc::clone(&partition);
+        let read = partition.run_on_disk(move || Ok(bodies::read_chunk(&replica, offset))).await;
+        read.unwrap_or(Err(CoordinatorError::NotAvailable))
     }
 
     /// Returns the number of partitions of `__jobs` that this broker owns.

@@ -22,10 +22,7 @@ pub(crate) fn admit_to_memory(partition: &Partition) -> Result<(), PartitionErro
     if !partition.disk().refuses_appends(Patience::Producer) {
         return Ok(());
     }
-    Err(PartitionError::NothingAppended(format!(
-        "a disk of broker {} does not complete its writes; the log event `data_dir.hangs` names it",
-        partition.services.settings.broker_id
-    )))
+    Err(partition.stall_error().before_append())
 }
 
 /// Admits the records of a producer or an import to a leader's log.

@@ -129,7 +129,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let model = leader(disk, &[]);
         disk.create_dir(root.path()).unwrap();
-        let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()), usize::MAX);
+        let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()), 1);
         model.services.syncs.set_disks(vec![(Arc::clone(&directory.journal), Arc::clone(&directory.disk))]);
         directory.journal.grow().unwrap();
         let open = |id| {

@@ -10,7 +10,7 @@ use commit_log::{
     journal::{Journal, JournalOptions},
 };
 use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
-use runtime::{StopSignal, TaskKind, Tasks, blocking};
+use runtime::{StopSignal, TaskKind, Tasks, blocking, memory::MemoryShare};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, sleep_until, timeout_at},
@@ -21,7 +21,7 @@ use crate::{
     disk_space::{DiskSpace, disks::Disks},
     partition::{
         Partition,
-        disk_queues::{DiskQueues, STALL_CHECKS},
+        disk_queues::{DiskQueues, REQUEST_THREADS, STALL_CHECKS},
     },
 };
 
@@ -67,18 +67,19 @@ pub(super) struct DirectoryJournal {
 }
 
 impl DirectoryJournal {
-    pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>, unwritten_bytes_max: usize) -> Arc<Self> {
+    pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>, disk_count: usize) -> Arc<Self> {
         let (bytes_max, paced_partitions) = if blocking::has_threads() {
             let share = DiskSpace::read(data_dir).map_or(BYTES_MAX, |disk| disk.total_bytes / 64);
             (usize::try_from(share.min(BYTES_MAX)).unwrap_or_default(), PACED_PARTITIONS)
         } else {
             (SIMULATED_BYTES, SIMULATED_PACED_PARTITIONS)
         };
+        // A sample of the free space misses these bytes, so they must fit into the reserve.
+        let unwritten_bytes_max = (MemoryShare::LogCache.bytes() / 3 / disk_count).min(bytes_max / 4);
         let (high, low) = Uuid::new_v4().as_u64_pair();
         Arc::new(Self {
             journal: Arc::new(Journal::new(data_dir, disk, JournalOptions::within(bytes_max), high ^ low)),
-            // A sample of the free space misses these bytes, so they must fit into the reserve.
-            disk: Arc::new(DiskQueues::new(unwritten_bytes_max.min(bytes_max / 4))),
+            disk: Arc::new(DiskQueues::new(unwritten_bytes_max, REQUEST_THREADS / disk_count)),
             paced_partitions,
             file_needed: Notify::new(),
             checkpoint_needed: Notify::new(),
@@ -124,7 +125,7 @@ impl DirectoryJournal {
             match self.disk.check_progress() {
                 Some(true) => tracing::error!(
                     event = "data_dir.hangs", %path,
-                    "a write has waited for more than {timeout:?}; in-sync replicas take over where they can",
+                    "a read or write has waited for more than {timeout:?}; in-sync replicas take over where they can",
                 ),
                 Some(false) => tracing::info!(event = "data_dir.responds", %path, "the disk responds again"),
                 None => {}

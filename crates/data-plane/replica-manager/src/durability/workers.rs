@@ -3,7 +3,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use runtime::{Tasks, memory::MemoryShare};
+use runtime::Tasks;
 
 use super::{
     checkpoint::Checkpoint, flush::Flush, journal_writer::JournalWriter, journals::DirectoryJournal, waits,
@@ -29,11 +29,10 @@ impl Durability {
     /// Starts the threads and tasks. This must precede the opening of logs.
     pub(crate) fn start(tasks: &Tasks, services: &Arc<Services>, data_dirs: &[PathBuf]) -> Self {
         let settings = &services.settings;
-        let unwritten_bytes_max = MemoryShare::LogCache.bytes() / 3 / data_dirs.len().max(1);
         let threads = |wanted: usize| wanted.min(DATA_DIRS_MAX / data_dirs.len().max(1));
         let mut journals = Vec::new();
         for dir in data_dirs {
-            let directory = DirectoryJournal::new(dir, services.files.shared_disk(), unwritten_bytes_max);
+            let directory = DirectoryJournal::new(dir, services.files.shared_disk(), data_dirs.len());
             let disk = &directory.disk;
             drain(tasks, "partition.flush", &disk.flushes, threads(settings.flush_threads), |it| {
                 it.disk().watch(|| Flush::run_next(it))

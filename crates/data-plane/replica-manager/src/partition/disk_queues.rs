@@ -14,13 +14,16 @@ use commit_log::{
     journal::{Journal, JournalLink},
 };
 use runtime::lock::abort_if_poisoned;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use super::sync_queues::SyncQueue;
 use crate::directories::read_log_id;
 
 /// The number of [checks](DiskQueues::check_progress) in a session timeout.
 pub(crate) const STALL_CHECKS: u32 = 6;
+
+/// The number of threads that requests can occupy. The disks have equal shares.
+pub(crate) const REQUEST_THREADS: usize = 128;
 
 /// The number of checks without progress for which an append waits for room. It then fails.
 #[derive(Debug, Clone, Copy)]
@@ -44,7 +47,7 @@ pub(crate) struct SyncQueues<T> {
 
 impl<T> SyncQueues<T> {
     pub(super) fn new() -> Self {
-        Self { disks: OnceLock::new(), unserved: Arc::new(DiskQueues::new(usize::MAX)) }
+        Self { disks: OnceLock::new(), unserved: Arc::new(DiskQueues::new(usize::MAX, REQUEST_THREADS)) }
     }
 
     /// Adds the data directories. This must precede the opening of logs.
@@ -96,6 +99,7 @@ pub(crate) struct DiskQueues<T> {
     pub(crate) checkpoints: Arc<SyncQueue<T>>,
     /// The memory of these batches.
     pub(crate) unwritten_bytes: Arc<AtomicUsize>,
+    pub(super) request_threads: Arc<Semaphore>,
     /// Whether the journal pauses between groups, because many partitions are written.
     pub(crate) is_paced: AtomicBool,
     unwritten_bytes_max: usize,
@@ -117,13 +121,14 @@ struct Progress {
 }
 
 impl<T> DiskQueues<T> {
-    pub(crate) fn new(unwritten_bytes_max: usize) -> Self {
+    pub(crate) fn new(unwritten_bytes_max: usize, request_threads: usize) -> Self {
         Self {
             group: Arc::default(),
             flushes: Arc::default(),
             writes: Arc::default(),
             checkpoints: Arc::default(),
             unwritten_bytes: Arc::default(),
+            request_threads: Arc::new(Semaphore::new(request_threads)),
             unwritten_bytes_max,
             is_paced: AtomicBool::new(false),
             room: Notify::new(),
@@ -169,7 +174,7 @@ impl<T> DiskQueues<T> {
         }
     }
 
-    /// Runs an operation for which producers may wait. Blocks.
+    /// Runs an operation for which clients may wait. Blocks.
     pub(crate) fn watch<R>(&self, operation: impl FnOnce() -> R) -> R {
         let mut progress = abort_if_poisoned(self.progress.lock());
         let started = progress.now;
@@ -231,7 +236,7 @@ mod tests {
 
     #[test]
     fn one_hanging_operation_is_a_stall_but_many_slow_ones_are_not() {
-        let disk = DiskQueues::new(100);
+        let disk = DiskQueues::new(100, 1);
         for _ in 0..3 {
             disk.watch(|| assert!((0..STALL_CHECKS).all(|_| disk.check_progress().is_none())));
         }
@@ -246,7 +251,7 @@ mod tests {
     #[test]
     fn appends_wait_for_room_and_fail_without_progress() {
         for drains in [true, false] {
-            let disk = DiskQueues::new(100);
+            let disk = DiskQueues::new(100, 1);
             disk.unwritten_bytes.store(100, Relaxed);
             let mut wait = Box::pin(disk.wait_for_room(Patience::Producer));
             assert!((&mut wait).now_or_never().is_none());

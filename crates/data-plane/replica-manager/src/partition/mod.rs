@@ -15,6 +15,7 @@ pub(crate) mod confirmations;
 pub(crate) mod decompression;
 mod deletion_facts;
 pub(crate) mod disk_queues;
+mod disk_requests;
 pub(crate) mod error;
 pub(crate) mod error_codes;
 mod faults;

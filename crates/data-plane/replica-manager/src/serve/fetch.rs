@@ -347,6 +347,16 @@ impl PlannedRead {
         self.awaits_tier
     }
 
+    /// Runs the [read](Self::read), on another thread if it needs the disk.
+    pub async fn load(self) -> Result<ReadRecords, PartitionError> {
+        if self.is_ready() {
+            return self.read();
+        }
+        let partition = Arc::clone(&self.partition);
+        // Boxed, so that reads from memory have a small future.
+        Box::pin(partition.run_watched(move || self.read())).await
+    }
+
     /// Runs the read and verifies the checksums. Blocks, unless [`is_ready`](Self::is_ready).
     ///
     /// # Errors
@@ -359,7 +369,8 @@ impl PlannedRead {
             return Ok(ReadRecords { pieces, aborted, next: None });
         }
         let Some(plan) = self.plan else { return Ok(ReadRecords::default()) };
-        let read = plan.read().inspect_err(|error| {
+        let read = if plan.is_ready() { plan.read() } else { self.partition.disk().watch(|| plan.read()) };
+        let read = read.inspect_err(|error| {
             if let LogError::Damaged(damage) = error {
                 self.partition.report_damage(damage);
             }

@@ -58,7 +58,7 @@ impl Partition {
         guard: Option<&TransactionGuard>,
     ) -> Result<ProducedBatch, PartitionError> {
         let origin = prepared.validated.map_or(Origin::Client, Origin::Validated);
-        RetryRead::repeat(|retry| self.append(&prepared.batch, acks, origin, None, guard, retry)).await
+        RetryRead::repeat(self, |retry| self.append(&prepared.batch, acks, origin, None, guard, retry)).await
     }
 
     /// Like [`produce_async`](Self::produce_async), but blocks if a retry needs a read.
@@ -149,6 +149,7 @@ impl Partition {
     /// Returns the error for a producer whose timeout expires before its batch is committed.
     pub fn ack_timeout_error(&self) -> PartitionError {
         match self.lock().running() {
+            _ if self.disk().is_stalled() => self.stall_error(),
             Ok(Running { replica: Replica::Leader(leader), .. }) if leader.is_under_min_isr() => {
                 PartitionError::NotEnoughReplicasAfterAppend
             }

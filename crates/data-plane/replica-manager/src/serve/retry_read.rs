@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use commit_log::{BatchRead, Log, StoredBatch};
 use record_batch::ProducerStamp;
-use runtime::blocking;
 
-use crate::partition::PartitionError;
+use crate::partition::{Partition, PartitionError};
 
 /// The state between the attempts to check one batch.
 #[derive(Debug, Default)]
@@ -17,14 +16,17 @@ pub(crate) struct RetryRead {
 
 impl RetryRead {
     /// Repeats `attempt` until it needs no further read.
-    pub(super) async fn repeat<T>(mut attempt: impl FnMut(&mut Self) -> T) -> T {
+    pub(super) async fn repeat<T>(
+        partition: &Partition,
+        mut attempt: impl FnMut(&mut Self) -> Result<T, PartitionError>,
+    ) -> Result<T, PartitionError> {
         let mut retry = Self::default();
         loop {
             let read = match (attempt(&mut retry), retry.needed.take()) {
                 (result, None) => return result,
                 (_, Some(read)) => read,
             };
-            retry.stored = Some(blocking::run(move || read.run()).await);
+            retry.stored = Some(partition.run_on_disk(move || Ok(read.run())).await?);
         }
     }
 

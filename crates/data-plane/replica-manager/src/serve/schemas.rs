@@ -171,7 +171,7 @@ impl SchemaCheck<'_> {
             Ok(reported) => return Ok(reported),
             Err(error) => error,
         };
-        RetryRead::repeat(|retry| {
+        RetryRead::repeat(partition, |retry| {
             let now = partition.services.now();
             let mut state = partition.lock();
             if state.desired.config.read_only {

@@ -15,7 +15,6 @@ use kafka_wire::{
 use record_batch::Batch;
 use replica::Isolation;
 use replica_manager::{DecompressionJob, PartitionError, Reader};
-use runtime::blocking;
 
 use super::letter;
 use crate::GroupPartition;
@@ -53,8 +52,7 @@ impl GroupPartition {
             from_follower: false,
         };
         let read = match self.partition.plan_loaded_read(reader, offset, 1).await {
-            Ok(planned) if planned.is_ready() => planned.read(),
-            Ok(planned) => blocking::run(move || planned.read()).await,
+            Ok(planned) => planned.load().await,
             Err(PartitionError::OffsetOutOfRange { .. }) => return Ok(Vec::new()),
             Err(error) => Err(error),
         };
