@@ -26,15 +26,17 @@ OVERVIEW = [
     ("steady", P99, "Latency p99, ms (lower is better)\n6 partitions, 5,000 records/s"),
     ("keyed", P99, "Latency p99, ms (lower is better)\n300 partitions with keys, 5,000 records/s"),
     ("steady", "largestRssMiB", "Largest process, MiB (lower is better)\n6 partitions, 5,000 records/s"),
+    ("steady", "diskWritesPerSecond", "Disk writes/s (lower is better)\n6 partitions, 5,000 records/s"),
     ("bulk", "recordsPerSecond", "Records/s (higher is better)\n6 partitions, full speed"),
     ("keyed-max", "recordsPerSecond", "Records/s (higher is better)\n300 partitions with keys, full speed"),
-    ("steady", "diskWritesPerSecond", "Disk writes/s (lower is better)\n6 partitions, 5,000 records/s"),
+    ("lz4", "recordsPerSecond", "Records/s (higher is better)\n6 partitions, lz4, full speed"),
+    ("zstd", "recordsPerSecond", "Records/s (higher is better)\n6 partitions, zstd, full speed"),
 ]
 
 
 def overview(results):
-    figure = Figure(figsize=(10, 3.4), layout="constrained")
-    for axes, (workload, field, title) in zip(figure.subplots(2, 3).flat, OVERVIEW):
+    figure = Figure(figsize=(12, 3.4), layout="constrained")
+    for axes, (workload, field, title) in zip(figure.subplots(2, 4).flat, OVERVIEW):
         for row, (system, (label, color)) in enumerate(SYSTEMS.items()):
             if values := results.values(system, workload, field):
                 median = results.median(system, workload, field)
