@@ -315,6 +315,10 @@ impl Completeness {
         if log.has_unapplied_loss() || common.is_some_and(|common| common.end < committed) {
             return Some(LogComparison::LacksCommitted);
         }
+        // Lost records may have just been fetched again. A disk failure could still take them.
+        if log.confirmed() < own.end.min(fetch.fetch_offset) {
+            return None;
+        }
         let tier = metadata.partition.tier.as_deref();
         if revives(tier, own.start, fetch.log_start) && log.accepts_records() {
             election.log_start = fetch.log_start.min(own.end);

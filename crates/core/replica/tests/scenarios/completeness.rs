@@ -110,6 +110,15 @@ fn the_newer_log_leads_unless_it_lacks_committed_records() {
     assert_eq!(compare(&[0], FollowerFetch { broker_id: THIRD, ..witness(&[0], 0) }), None);
 }
 
+#[test]
+fn records_that_were_fetched_again_count_only_after_their_sync() {
+    let mut replica = Restarted::after_crash(&[0]);
+    replica.log.append((LeaderEpoch(0), 0));
+    assert_eq!(replica.compare(witness(&[0, 0], 2)), None);
+    replica.log.confirm();
+    assert_eq!(replica.compare(witness(&[0, 0], 2)), Some(LogComparison::Complete));
+}
+
 /// Elects a leader with these records, of which its follower has the first `fetched`.
 fn inherit(epochs: &[i32], fetched: usize) -> (Leader, MemoryLog) {
     let log = MemoryLog::with_epochs(epochs);
