@@ -46,7 +46,9 @@ impl JournalWriter {
     async fn write_group(&mut self, first: Arc<Partition>) -> Duration {
         self.collect(first);
         let interval = self.pace.interval_after(self.members.iter().map(|it| it.name().id()), Instant::now());
-        self.directory.disk.is_paced.store(!interval.is_zero(), Ordering::Relaxed);
+        // With smaller groups, a pause in the replication would only add latency.
+        let is_large = self.members.len() >= self.directory.paced_partitions / 3;
+        self.directory.disk.is_busy.store(is_large && !interval.is_zero(), Ordering::Relaxed);
         let interval = if self.group.is_full() { Duration::ZERO } else { interval };
         let written = self.directory.disk.watch(|| self.group.write());
         self.waits.before_sync().await;

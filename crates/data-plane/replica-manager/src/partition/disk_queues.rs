@@ -63,8 +63,8 @@ impl<T> SyncQueues<T> {
         self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_stalled())
     }
 
-    pub(crate) fn is_any_paced(&self) -> bool {
-        self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_paced.load(Relaxed))
+    pub(crate) fn is_any_busy(&self) -> bool {
+        self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_busy.load(Relaxed))
     }
 
     /// Returns the index of the disk with the log in `dir`.
@@ -100,8 +100,8 @@ pub(crate) struct DiskQueues<T> {
     /// The memory of these batches.
     pub(crate) unwritten_bytes: Arc<AtomicUsize>,
     pub(super) request_threads: Arc<Semaphore>,
-    /// Whether the journal pauses between groups, because many partitions are written.
-    pub(crate) is_paced: AtomicBool,
+    /// Whether the journal pauses between groups, and its last group had many partitions.
+    pub(crate) is_busy: AtomicBool,
     unwritten_bytes_max: usize,
     room: Notify,
     progress: Mutex<Progress>,
@@ -130,7 +130,7 @@ impl<T> DiskQueues<T> {
             unwritten_bytes: Arc::default(),
             request_threads: Arc::new(Semaphore::new(request_threads)),
             unwritten_bytes_max,
-            is_paced: AtomicBool::new(false),
+            is_busy: AtomicBool::new(false),
             room: Notify::new(),
             progress: Mutex::default(),
             idle_checks: AtomicU64::new(0),

@@ -53,8 +53,8 @@ const DISK_READS_MAX: usize = 8;
 /// The pause of throttled partitions without an allowance. The next heartbeat ends it earlier.
 const ALLOWANCE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The time in which changes collect for the next round while many partitions are written. The
-/// journals then pause between groups anyway, and each round wakes two processes.
+/// The time in which changes collect for the next round while a journal is busy. It then pauses
+/// between groups anyway, and each round wakes two processes.
 const ROUND_PAUSE: Duration = Duration::from_millis(2);
 
 /// The queue in which a partition waits.
@@ -214,7 +214,7 @@ impl Sender {
         {
             visits += 1;
         }
-        if visits > 0 && self.is_urgent && self.host.services().syncs.is_any_paced() {
+        if visits > 0 && self.is_urgent && self.host.services().syncs.is_any_busy() {
             self.paused_until = Some(Instant::now() + ROUND_PAUSE);
         }
         visits += usize::from(self.serve(Lane::Backlog, now_ms));
