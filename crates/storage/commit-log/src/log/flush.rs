@@ -13,7 +13,6 @@ use common::Offset;
 
 use super::{DurableOffset, Log, state::JobContext};
 use crate::{
-    checkpoint::State,
     error::{DiskError, Fence, LogError},
     options::FlushPolicy,
     segment::Segment,
@@ -225,23 +224,29 @@ impl Log {
     /// Flushes all records immediately and advances the recovery point to the end of the log. The
     /// results of running jobs are ignored.
     pub fn flush(&mut self) -> Result<DurableOffset, LogError> {
+        self.flush_records()?;
+        self.advance_recovery_point()?;
+        Ok(self.durable())
+    }
+
+    fn flush_records(&mut self) -> Result<(), LogError> {
         self.cancel_jobs();
         if let Some(job) = self.start_flush()? {
             self.complete_flush(job.run())?;
         }
-        self.advance_recovery_point()?;
-        Ok(self.durable())
+        Ok(())
     }
 
     /// Flushes the log and marks the shutdown as clean, so that the next open does not read any
     /// batches.
     pub fn close(mut self) -> Result<(), LogError> {
         self.finish_swap()?;
-        self.flush()?;
+        self.flush_records()?;
         if self.clean || self.is_new && self.log_end() == Offset(0) {
-            return Ok(());
+            self.advance_recovery_point()
+        } else {
+            self.write_clean_checkpoint()
         }
-        self.fence_on_error(|| self.context.checkpoint.write(|next| next.state = State::Clean))
     }
 
     /// Cancels all running jobs: they do not change files, and their results are ignored. Also call

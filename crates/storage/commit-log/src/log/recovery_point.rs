@@ -22,7 +22,7 @@ use common::Offset;
 
 use super::{Log, state::JobContext};
 use crate::{
-    checkpoint::{encode_derived_with_idle_times, write_snapshot},
+    checkpoint::{State, encode_derived_with_idle_times, write_snapshot},
     error::{DiskError, Fence, LogError},
     segment::{Segment, file_name},
 };
@@ -124,6 +124,8 @@ struct PreparedCheckpoint {
     /// All segments since the previous recovery point. Their frames are queued but not synced.
     segments: Vec<Segment>,
     appended_bytes: u64,
+    /// `None` keeps the stored state.
+    state: Option<State>,
 }
 
 /// Advances the recovery point. Run it on any thread, even during a flush. Then pass the result to
@@ -199,6 +201,7 @@ impl CheckpointJob {
             let grown = segments.iter().filter(|it| it.end > previous || it.base >= previous);
             next.relist(|base| base < self.prepared.first_base, grown.map(Segment::listing));
             next.derived.clone_from(derived);
+            next.state = self.prepared.state.unwrap_or(next.state);
         })
     }
 }
@@ -248,9 +251,23 @@ impl Log {
     /// Advances the recovery point to the end of the log, which must be durable. Does nothing if
     /// the checkpoint is up to date.
     pub(super) fn advance_recovery_point(&mut self) -> Result<(), LogError> {
+        if self.is_checkpoint_current() { Ok(()) } else { self.write_recovery_point() }
+    }
+
+    /// Like [`Log::advance_recovery_point`], and marks the shutdown as clean in the same write.
+    pub(super) fn write_clean_checkpoint(&mut self) -> Result<(), LogError> {
+        if self.is_checkpoint_current() {
+            return self.fence_on_error(|| self.context.checkpoint.write(|next| next.state = State::Clean));
+        }
+        let prepared = PreparedCheckpoint { state: Some(State::Clean), ..self.prepared() };
+        let job = self.checkpoint_job(prepared);
+        self.complete_checkpoint(job.run())
+    }
+
+    fn is_checkpoint_current(&self) -> bool {
         let current = self.context.checkpoint.current();
-        let stored = (current.recovery_point, current.log_start) == (self.log_end(), self.log_start());
-        if stored && self.snapshots.pending.is_empty() { Ok(()) } else { self.write_recovery_point() }
+        (current.recovery_point, current.log_start) == (self.log_end(), self.log_start())
+            && self.snapshots.pending.is_empty()
     }
 
     /// Advances the recovery point to the end of the log, even if the checkpoint is up to date.
@@ -284,6 +301,7 @@ impl Log {
             snapshots: self.snapshots.pending.clone(),
             segments: self.segments.iter().skip(first).cloned().collect(),
             appended_bytes: self.recovery.appended_bytes,
+            state: None,
         }
     }
 

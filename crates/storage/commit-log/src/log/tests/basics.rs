@@ -136,6 +136,16 @@ fn open_after_clean_shutdown_makes_few_calls() {
 }
 
 #[test]
+fn the_mark_of_a_clean_shutdown_needs_no_write_of_its_own() {
+    let calls_with = |end: fn(crate::Log)| {
+        let disk = SimDisk::new();
+        end(log_with_batches(&disk, 3).0);
+        disk.calls()
+    };
+    assert_eq!(calls_with(|log| log.close().unwrap()), calls_with(|mut log| assert!(log.flush().is_ok())));
+}
+
+#[test]
 fn read_within_a_batch_returns_the_whole_batch() {
     let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
     append(&mut log, &[plain(0, 5), plain(10, 5)], EPOCH).unwrap();
