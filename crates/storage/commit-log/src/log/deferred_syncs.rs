@@ -70,6 +70,11 @@ impl DeferredSyncs {
     pub(super) fn files(&self) -> MutexGuard<'_, UnsyncedFiles> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    #[cfg(test)]
+    pub(super) fn is_syncing(&self) -> bool {
+        self.syncing.try_lock().is_err()
+    }
 }
 
 impl JobContext {

@@ -157,11 +157,12 @@ impl<J: Send + 'static, D: Send + 'static> RunningJob<J, D> {
         }
     }
 
-    /// Runs this job. The other one runs after `calls` calls of this one.
+    /// Runs this job. The other one runs after `calls` calls of this one, unless it would wait for
+    /// this one then.
     fn run_around<J2, D2>(
         &mut self,
         run: fn(J) -> D,
-        disk: &SimDisk,
+        (disk, log): (&SimDisk, &Log),
         calls: u64,
         other: &mut RunningJob<J2, D2>,
         run_other: fn(J2) -> D2,
@@ -171,7 +172,12 @@ impl<J: Send + 'static, D: Send + 'static> RunningJob<J, D> {
     {
         let inner = Arc::new(Mutex::new(std::mem::take(other)));
         let shared = Arc::clone(&inner);
-        disk.interrupt_after(calls, move || shared.lock().unwrap().run(run_other));
+        let context = Arc::clone(&log.context);
+        disk.interrupt_after(calls, move || {
+            if !context.deferred.is_syncing() {
+                shared.lock().unwrap().run(run_other);
+            }
+        });
         self.run(run);
         disk.cancel_interruption();
         *other = Arc::into_inner(inner).unwrap().into_inner().unwrap();
@@ -294,11 +300,11 @@ impl Simulation {
                 self.log.delete_obsolete_segments(2)?;
             }
             JobStep::RunBoth { checkpoint_first, calls } => {
-                let Self { disk, flush, checkpoint, .. } = self;
+                let Self { disk, log, flush, checkpoint, .. } = self;
                 if *checkpoint_first {
-                    checkpoint.run_around(CheckpointJob::run, disk, *calls, flush, FlushJob::run);
+                    checkpoint.run_around(CheckpointJob::run, (disk, log), *calls, flush, FlushJob::run);
                 } else {
-                    flush.run_around(FlushJob::run, disk, *calls, checkpoint, CheckpointJob::run);
+                    flush.run_around(FlushJob::run, (disk, log), *calls, checkpoint, CheckpointJob::run);
                 }
             }
         }
