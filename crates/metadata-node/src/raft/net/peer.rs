@@ -254,8 +254,9 @@ impl PeerClient {
                 self.context.known_term.check(answer.vote.term)?;
                 Ok(answer)
             })
+            .inspect_err(|_| self.context.timers.record_vote_failure(self.id.node()))
             .map_err(|error| self.rpc_error(RPCTypes::Vote, timeout, &error))?;
-        self.context.timers.record_vote_response(sent);
+        self.context.timers.record_vote_response(self.id.node(), sent);
         Ok(VoteResponse::<TypeConfig>::new(
             Vote::from(answer.vote),
             answer.last_log_id.map(Into::into),

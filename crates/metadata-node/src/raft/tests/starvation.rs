@@ -299,6 +299,23 @@ fn outage_of_a_majority_does_not_raise_the_timeout() {
 }
 
 #[test]
+fn responses_that_a_partition_has_held_back_do_not_raise_the_timeout() {
+    with_network(async |network| {
+        let quorum = Quorum::started(3).await;
+        for partition_ms in (5_000..7_000).step_by(300) {
+            quorum.converged().await;
+            for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+                separate(&quorum, &network, one, other);
+            }
+            sleep(Duration::from_millis(partition_ms)).await;
+            network.heal();
+            quorum.write(Uuid::new_v4()).await;
+            assert_timeout(&quorum, 300);
+        }
+    });
+}
+
+#[test]
 fn crashed_leader_of_a_slow_quorum_is_replaced_before_its_lease_ends() {
     with_network(async |network| {
         let mut quorum = Quorum::started(3).await;

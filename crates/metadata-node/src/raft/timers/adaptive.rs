@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use common::NodeId;
 use runtime::{RunningClock, clock::as_ms, lock::abort_if_poisoned};
 use tokio::time::{Instant, timeout};
 
@@ -107,8 +108,12 @@ impl AdaptiveTimers {
     }
 
     /// Records a response to a vote or pre-vote request that this node sent at `sent`.
-    pub(in crate::raft) fn record_vote_response(&self, sent: Instant) {
-        self.update(|slowdown, now| slowdown.record_vote_response(now, sent));
+    pub(in crate::raft) fn record_vote_response(&self, peer: NodeId, sent: Instant) {
+        self.update(|slowdown, now| slowdown.record_vote_response(now, peer, sent));
+    }
+
+    pub(in crate::raft) fn record_vote_failure(&self, peer: NodeId) {
+        self.update(|slowdown, _| slowdown.record_vote_failure(peer));
     }
 
     /// Waits for this node's response to a request from the leader.

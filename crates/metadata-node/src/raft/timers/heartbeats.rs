@@ -70,7 +70,10 @@ async fn lead(inner: &ConsensusInner) {
         match timeout_at(next, acknowledged(inner, since)).await {
             Ok(Some(sent)) => {
                 confirm();
-                record_delay(inner, sent);
+                // After lost heartbeats, the delay of this one can include the end of the outage.
+                if unanswered <= timers.rpc_timeout() {
+                    record_delay(inner, sent);
+                }
                 awaited = None;
                 unanswered = Duration::ZERO;
                 timers.is_silent.store(false, Ordering::Relaxed);
@@ -90,8 +93,7 @@ async fn lead(inner: &ConsensusInner) {
 }
 
 /// Waits until a majority has acknowledged a message that was sent at `since` or later, and returns
-/// the time of that message. After an outage, this is a recent one, so the outage does not count as
-/// a delay. Returns `None` if the core has ended.
+/// the time of that message. Returns `None` if the core has ended.
 async fn acknowledged(inner: &ConsensusInner, since: Instant) -> Option<Instant> {
     let mut data = inner.raft.data_metrics();
     while !is_only_voter(&inner.raft) {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use common::NodeId;
 use tokio::time::Instant;
 
 /// The lease covers this many delays: a leader needs two round trips from one acknowledged
@@ -35,6 +36,8 @@ pub(super) struct Slowdown {
     last_led: Option<Instant>,
     /// The factor in that message.
     leaders_factor: u32,
+    /// The peers that did not respond to a request for a vote, and when they first responded again.
+    outages: BTreeMap<NodeId, Option<Instant>>,
 }
 
 impl Slowdown {
@@ -47,6 +50,7 @@ impl Slowdown {
             needed: BTreeMap::new(),
             last_led: None,
             leaders_factor: 1,
+            outages: BTreeMap::new(),
         }
     }
 
@@ -67,6 +71,7 @@ impl Slowdown {
     /// Drops this node's own measurements.
     pub(super) fn forget(&mut self) {
         self.needed.clear();
+        self.outages.clear();
     }
 
     /// Replaces this node's own measurements with the leader's factor.
@@ -82,12 +87,17 @@ impl Slowdown {
         self.record_factor(now, factor.unwrap_or(self.factor_max));
     }
 
-    /// Records a response to a vote or pre-vote request. If there has been a leader since the
-    /// request, a majority did not need this response, so its delay does not count.
-    pub(super) fn record_vote_response(&mut self, now: Instant, sent: Instant) {
-        if self.last_led.is_none_or(|at| at <= sent) {
+    /// Records a response to a vote or pre-vote request. Its delay does not count if there has been
+    /// a leader since the request, or if it includes the end of an outage.
+    pub(super) fn record_vote_response(&mut self, now: Instant, peer: NodeId, sent: Instant) {
+        let outage_ended = self.outages.get_mut(&peer).map(|ended| *ended.get_or_insert(now));
+        if self.last_led.max(outage_ended).is_none_or(|at| at <= sent) {
             self.record_delay(now, now.duration_since(sent));
         }
+    }
+
+    pub(super) fn record_vote_failure(&mut self, peer: NodeId) {
+        self.outages.insert(peer, None);
     }
 
     /// Records that the quorum needs at least `factor`.
@@ -162,7 +172,7 @@ mod tests {
         let (mut slowdown, start) = local();
         slowdown.follow(start, 16);
         let elected = start + ms(1_200);
-        slowdown.record_vote_response(elected, start + ms(1_000));
+        slowdown.record_vote_response(elected, NodeId(2), start + ms(1_000));
         assert_eq!(slowdown.factor(elected), 16);
         slowdown.lead(elected);
         assert_eq!(slowdown.factor(elected), 2);
@@ -172,7 +182,7 @@ mod tests {
     fn vote_that_arrives_after_the_election_does_not_count() {
         let (mut slowdown, sent) = local();
         slowdown.lead(sent + ms(5));
-        slowdown.record_vote_response(sent + ms(900), sent);
+        slowdown.record_vote_response(sent + ms(900), NodeId(2), sent);
         assert_eq!(slowdown.factor(sent + ms(900)), 1);
     }
 
