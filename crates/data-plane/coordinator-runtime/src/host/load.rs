@@ -5,7 +5,7 @@
 //! end offset at the time of its election, and is ready when the high watermark has reached that
 //! offset.
 
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use common::{LeaderEpoch, Offset};
 use coordinator::ProducerId;
@@ -23,6 +23,10 @@ const READ_BYTES: usize = 2 << 20;
 
 /// The maximum decompressed size of a batch, in bytes. Coordinators write much smaller batches.
 const BATCH_BYTES_MAX: usize = 256 << 20;
+
+/// A read that finds damage starts a repair. It is repeated this often, with this pause.
+const REPAIR_POLLS: u32 = 20;
+const REPAIR_PAUSE: Duration = Duration::from_millis(50);
 
 /// The reason why a partition could not be loaded.
 #[derive(Debug, Error)]
@@ -58,11 +62,20 @@ pub(super) async fn load<M: StateMachine>(
     let _watch = partition.watch(PartitionEvent::Committed, &news);
     let Range { start, end } = LeaderLog::new(partition, epoch).range()?;
     let mut progress = Progress { machine, next: start, high_watermark: start, records: 0 };
+    let mut polls = 0;
     while progress.next < end {
-        let partition = Arc::clone(partition);
-        progress = blocking::run(move || read_committed(&partition, epoch, progress)).await?;
-        if progress.next < end {
-            news.notified().await;
+        let (partition, from) = (Arc::clone(partition), progress.next);
+        let read;
+        (read, progress) =
+            blocking::run(move || (read_committed(&partition, epoch, &mut progress), progress)).await;
+        polls = if progress.next > from { 0 } else { polls + 1 };
+        match read {
+            Err(LoadError::Partition(PartitionError::Storage(_))) if polls < REPAIR_POLLS => {
+                tokio::time::sleep(REPAIR_PAUSE).await;
+            }
+            Err(error) => return Err(error),
+            Ok(()) if progress.next < end => news.notified().await,
+            Ok(()) => {}
         }
     }
     Ok((progress.machine, progress.records))
@@ -72,8 +85,8 @@ pub(super) async fn load<M: StateMachine>(
 fn read_committed<M: StateMachine>(
     partition: &Arc<Partition>,
     epoch: LeaderEpoch,
-    mut progress: Progress<M>,
-) -> Result<Progress<M>, LoadError> {
+    progress: &mut Progress<M>,
+) -> Result<(), LoadError> {
     let reader = Reader {
         isolation: Isolation::ReadUncommitted,
         leader_epoch: Some(epoch),
@@ -84,13 +97,13 @@ fn read_committed<M: StateMachine>(
         let planned = partition.plan_read(reader, progress.next, READ_BYTES)?;
         progress.high_watermark = planned.offsets.high_watermark;
         if progress.next >= progress.high_watermark {
-            return Ok(progress);
+            return Ok(());
         }
         let before = progress.next;
         for piece in planned.read()?.take_batches() {
             for batch in Batch::all(&piece) {
                 let batch = batch.map_err(|error| LoadError::Batch { offset: progress.next, error })?;
-                replay_batch(&batch, &mut progress)?;
+                replay_batch(&batch, progress)?;
             }
         }
         if progress.next == before {

@@ -1,12 +1,13 @@
 //! Classic consumer groups as Kafka clients see them, also after a restart of the coordinator.
 
 use bytes::Bytes;
+use http_api::elections::ElectLeadersRequest;
 use kafka_wire::{
     ErrorCode, Records,
     messages::{
-        DeleteGroupsRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse,
-        LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-        ProduceRequest, SyncGroupRequest,
+        DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, HeartbeatRequest,
+        JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest,
+        OffsetDeleteRequest, OffsetFetchRequest, ProduceRequest, SyncGroupRequest,
         join_group::JoinGroupRequestProtocol,
         leave_group::MemberIdentity,
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
@@ -16,6 +17,7 @@ use kafka_wire::{
         sync_group::SyncGroupRequestAssignment,
     },
 };
+use metadata_client::api;
 use serde_json::{Value, json};
 use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
@@ -23,7 +25,7 @@ use crate::support::{
     BrokerFixture,
     groups::{NO_REBALANCE_DELAY, damage_log, load_error, start_coordinator},
     kafka::Client,
-    metadata::{id_of_topic, reassign},
+    metadata::{create_topic, id_of_topic, reassign},
 };
 
 impl Client {
@@ -464,6 +466,46 @@ fn a_damaged_offsets_log_is_not_treated_as_empty() {
         let scraped = String::from_utf8(broker.get("/metrics").await.body.to_vec()).unwrap();
         let failed = "kafka_server_group_coordinator_metrics_num_partitions{state=\"failed\"} 1";
         assert!(scraped.lines().any(|line| line == failed), "{scraped}");
+    });
+}
+
+/// Each read finds only the next damaged batch, so the load must not pause longer and longer.
+#[test]
+fn a_coordinator_loads_a_log_with_many_damaged_segments_within_seconds() {
+    scenario(async |cluster| {
+        let set = [
+            "offsets.topic.num.partitions=1",
+            "offsets.topic.segment.bytes=14",
+            "log.cleaner.backoff.ms=600000",
+        ];
+        cluster.start_brokers(&[101, 102, 103], &set).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        let mut client = Client::at(&cluster.kafka_address(101)).await;
+        let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
+        eventually("the group has a coordinator", async || {
+            client.call(6, &find).await.coordinators[0].node_id > 0
+        })
+        .await;
+        let partition = async || cluster.call(api::topic("__consumer_offsets")).await.partitions.remove(0);
+        let leader = u16::try_from(partition().await.replicas[0].0).unwrap();
+        let commit_at_leader = async |offset| {
+            let mut client = Client::at(&cluster.kafka_address(leader)).await;
+            let request = commit("g", offset, None);
+            eventually("the offset is committed", async || client.commit(8, &request).await.is_none()).await;
+        };
+        for offset in 0..20 {
+            commit_at_leader(offset).await;
+        }
+        cluster.stop(leader).await;
+        for base in 1..13 {
+            cluster.damage_log(leader, &format!("__consumer_offsets-0/{base:020}.log"), 70).await;
+        }
+        cluster.start(leader).await;
+        eventually("all replicas are in sync", async || partition().await.isr.len() == 3).await;
+        cluster.call(api::elect_leaders(&ElectLeadersRequest::default())).await;
+        let elected = Stopwatch::start();
+        commit_at_leader(20).await;
+        elected.assert_ms(0..=2_000);
     });
 }
 
