@@ -257,11 +257,14 @@ impl TlsStream {
     }
 }
 
-/// Sends `close_notify`, since OpenSSL reports an error if a connection ends without it.
+/// Sends `close_notify`, since OpenSSL reports an error if a connection ends without it. During a
+/// handshake, Java would report that alert as a failed authentication, and would not retry.
 impl Drop for TlsStream {
     fn drop(&mut self) {
         let mut session = self.session();
-        session.connection.send_close_notify();
+        if !session.connection.is_handshaking() {
+            session.connection.send_close_notify();
+        }
         // Ignore errors; the connection is closing anyway.
         let _ = session.send(&self.socket);
     }

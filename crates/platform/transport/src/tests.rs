@@ -100,6 +100,22 @@ async fn both_ends_know_the_node_at_the_other_end() {
     assert_eq!(accepted.read(&mut [0]).await.unwrap(), 0);
 }
 
+/// Java reports an alert during the handshake as a failed authentication, and does not retry.
+#[tokio::test]
+async fn abandoned_handshake_ends_without_an_alert() {
+    let (directory, _) = directory();
+    let server = load(SecurityMode::Required, directory.path(), Some(broker()));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    // The first byte of a ClientHello, and then the end of the stream.
+    client.write_all(&[22]).await.unwrap();
+    client.shutdown().await.unwrap();
+    assert!(server.accept(listener.accept().await.unwrap().0, LIMIT).await.is_err());
+    let mut received = Vec::new();
+    client.read_to_end(&mut received).await.unwrap();
+    assert_eq!(received, b"");
+}
+
 #[tokio::test]
 async fn large_frames_arrive_complete_and_in_order() {
     transfer_large_frame().await;
