@@ -34,7 +34,8 @@ impl ReservedPort {
     /// directory.
     pub fn find() -> io::Result<Self> {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        let directory = std::env::temp_dir().join("dmq-ports");
+        // Other users could not create files in this directory.
+        let directory = std::env::temp_dir().join(format!("dmq-ports-{}", nix::unistd::geteuid()));
         std::fs::create_dir_all(&directory)?;
         // Each process starts at a different port to avoid conflicts.
         let offset = u16::try_from(process::id().wrapping_mul(97) % u32::from(PORTS)).unwrap_or_default();
