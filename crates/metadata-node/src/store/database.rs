@@ -45,6 +45,7 @@ pub(super) trait Database: Send + 'static {
     }
 
     /// Checks the settings that can change at any time, and reads the state within the transaction.
+    /// The commit must then wait for the disk, even without any step.
     fn probe(&mut self) -> impl Future<Output = Result<DurableState, DatabaseError>> + Send;
 
     /// Restores the connection after [`DatabaseError::Lost`], and takes ownership again. On return,

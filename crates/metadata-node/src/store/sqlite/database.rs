@@ -167,6 +167,9 @@ impl Database for SqliteDatabase {
     }
 
     async fn probe(&mut self) -> Result<DurableState, DatabaseError> {
+        // This rewrites a page without a change. A commit without any page would not call fsync.
+        self.wal_bytes += STEP_BYTES;
+        sqlx::query("PRAGMA user_version = 0").execute(&mut self.connection).await.map_err(classify)?;
         sql::durable_state(&mut self.connection).await
     }
 

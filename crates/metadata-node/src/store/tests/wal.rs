@@ -1,6 +1,6 @@
 //! The WAL file of SQLite.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use super::{TestDatabase, at, json, rows};
 
@@ -27,4 +27,16 @@ async fn busy_wal_is_extended_in_advance_and_survives_a_crash() {
     let recovered = crashed.open().await;
     assert_eq!(recovered.opened.last_log, Some(at(1, 3)));
     recovered.close().await;
+}
+
+#[tokio::test]
+async fn idle_probes_use_the_disk() {
+    let database = TestDatabase::sqlite();
+    let running = database.open().await;
+    let wal = || fs::read(database.dir.as_ref().unwrap().path().join("raft.db-wal")).unwrap();
+    for _ in 0..2 {
+        let before = wal();
+        testkit::wait_until("the WAL changes", Duration::from_secs(30), async || wal() != before).await;
+    }
+    running.close().await;
 }
