@@ -49,6 +49,14 @@ groups:
           summary: "Metadata node {{ $labels.instance }} cannot use its database, and does not vote."
           next: dmq cluster status
 
+      - alert: BrokerDemoted
+        expr: max(dmq_brokers_demoted) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} brokers are slow or half connected."
+          next: dmq cluster status
+
       - alert: UnderReplicated
         expr: sum(kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 10m

@@ -137,12 +137,12 @@ impl Balancer {
     }
 }
 
-/// Whether `me` is the planner and the cluster is ready for moves: all brokers are ONLINE, all
-/// replicas are in sync, and none is being moved.
+/// Whether `me` is the planner and the cluster is ready for moves: all brokers are ONLINE and
+/// not demoted, all replicas are in sync, and none is being moved.
 fn can_move(state: &State, me: BrokerId) -> bool {
     let mut brokers = state.brokers();
     state.brokers().map(|broker| broker.broker_id).min() == Some(me)
-        && brokers.all(|broker| broker.status == BrokerStatus::Online)
+        && brokers.all(|broker| broker.status == BrokerStatus::Online && broker.impairment().is_none())
         && state.under_replicated_partitions() == 0
         && state.reassigning_topics().next().is_none()
 }

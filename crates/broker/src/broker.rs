@@ -158,6 +158,7 @@ impl Broker {
             stamps,
             data_dirs: available,
             image,
+            health: data_plane.health.clone(),
             is_quorum_id_stored: false.into(),
         };
         let ended = start_link(task, tasks);

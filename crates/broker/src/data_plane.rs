@@ -32,6 +32,7 @@ use schemas::{SchemaCache, SchemaService, SchemaValidator};
 
 use crate::{
     balancer::Balancer,
+    health::HealthSource,
     services::{start_jobs, start_schema_cache, start_schemas, start_services},
     settings::Settings,
 };
@@ -51,6 +52,7 @@ pub(crate) struct DataPlane {
     /// The memory for the bodies of REST requests.
     pub(crate) body_memory: Budget,
     pub(crate) replication: ReplicationMetrics,
+    pub(crate) health: HealthSource,
     listeners: Vec<BoundListener>,
 }
 
@@ -116,7 +118,12 @@ impl DataPlane {
         let validator = Box::new(SchemaValidator(Arc::clone(&schema_cache)));
         let server = Arc::new(Server::new(settings.kafka(), services.clone(), validator));
         let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max);
+        let health = HealthSource {
+            services: Arc::clone(services.partitions.services()),
+            clock: tasks.running_clock(),
+        };
         Ok(Self {
+            health,
             directories,
             server,
             services,

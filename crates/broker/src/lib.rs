@@ -24,6 +24,7 @@ mod client_rules;
 mod controller_link;
 mod data_plane;
 mod embedded;
+mod health;
 pub mod key_file;
 pub mod listeners;
 mod metrics;

@@ -16,7 +16,7 @@ use runtime::{
     metrics::{Scrape, scrape_process},
 };
 
-use crate::{controller_link::LinkMetrics, data_plane::DataPlane, metrics, readiness};
+use crate::{controller_link::LinkMetrics, data_plane::DataPlane, health::HealthSource, metrics, readiness};
 
 /// The sources of metrics that are not part of the [`Context`].
 #[derive(Debug)]
@@ -24,6 +24,7 @@ pub(crate) struct BrokerMonitor {
     link: LinkMetrics,
     kafka: Arc<Server>,
     replication: ReplicationMetrics,
+    health: HealthSource,
     pools: PoolCollector,
     groups: GroupMetrics,
     jobs: JobMetrics,
@@ -40,6 +41,7 @@ impl BrokerMonitor {
             link,
             kafka: Arc::clone(&data_plane.server),
             replication: data_plane.replication.clone(),
+            health: data_plane.health.clone(),
             pools,
             groups: GroupMetrics::default(),
             jobs: JobMetrics::default(),
@@ -54,6 +56,7 @@ impl BrokerMonitor {
         self.link.write_metrics(scrape);
         self.kafka.write_metrics(scrape);
         self.replication.write_metrics(scrape);
+        self.health.write_metrics(scrape);
         self.pools.write_metrics(scrape);
         self.groups.write_metrics(scrape);
         self.jobs.write_metrics(scrape);

@@ -53,6 +53,7 @@ pub(crate) async fn run_checks(context: &Context) -> Vec<Check> {
         wall_clock(context.partitions.services().wall_clock().state()),
         shutdown(&link),
     ];
+    checks.extend(demotion(context));
     checks.extend(failed_data_dirs(&context.partitions));
     checks.extend(unsure_leaders(&context.partitions));
     checks.extend(paused_cleanup(&context.partitions));
@@ -100,6 +101,12 @@ fn registration(link: &LinkStatus) -> Check {
             check("registration", false, format!("not registered: {reason}"))
         }
     }
+}
+
+/// A demoted broker stays ready, because it serves metadata and the partitions that only it has.
+fn demotion(context: &Context) -> Option<Check> {
+    let demotion = context.image.read(|state| state.broker(context.broker_id)?.demotion.clone())?;
+    Some(Check { degraded: true, ..check("demotion", true, demotion.evidence) })
 }
 
 fn heartbeat(context: &Context, link: &LinkStatus) -> Check {

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`ids`], [`offset`], [`topic_name`] | identifiers, each with its own type |
 //! | [`model`] | topics, partitions with their ISR, brokers |
+//! | [`demotion`] | brokers that are slow or half connected |
 //! | [`endpoint`] | hosts and ports, `host:port` and URLs |
 //! | [`listener`] | named Kafka listeners with their advertised addresses |
 //! | [`principal`] | users |
@@ -34,6 +35,7 @@ mod calls;
 mod client_network;
 mod collect_tree;
 mod cow_map;
+pub mod demotion;
 pub mod endpoint;
 pub mod error_text;
 pub mod fault_point;
@@ -64,6 +66,7 @@ pub use calls::Token;
 pub use client_network::client_network;
 pub use collect_tree::CollectTree;
 pub use cow_map::CowMap;
+pub use demotion::{Demotion, DemotionCause, Impairment};
 pub use endpoint::Endpoint;
 pub use fault_point::FaultPoint;
 pub use fnv1a::Fnv1a;

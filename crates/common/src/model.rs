@@ -7,8 +7,9 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use crate::{
-    BrokerEpoch, BrokerId, BrokerPublicKey, DirectoryId, DirectoryStamp, Endpoint, IncarnationId,
-    LeaderEpoch, Listener, ListenerName, Offset, PartitionEpoch, PartitionId, TopicId, TopicName,
+    BrokerEpoch, BrokerId, BrokerPublicKey, Demotion, DirectoryId, DirectoryStamp, Endpoint, Impairment,
+    IncarnationId, LeaderEpoch, Listener, ListenerName, Offset, PartitionEpoch, PartitionId, TopicId,
+    TopicName,
 };
 
 /// A topic with all its partitions.
@@ -277,9 +278,17 @@ pub struct Broker {
     pub capacity: Option<BrokerCapacity>,
     /// Status of the broker.
     pub status: BrokerStatus,
+    /// Set while the cluster goes around this process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub demotion: Option<Box<Demotion>>,
 }
 
 impl Broker {
+    /// Returns the reason to avoid this broker as a leader or a member of an ISR.
+    pub fn impairment(&self) -> Option<Impairment> {
+        self.demotion.as_ref().filter(|it| !it.report_only).map(|it| it.cause.impairment())
+    }
+
     /// Returns the base URL of the REST API.
     pub fn url(&self) -> String {
         Endpoint::new(&self.host, self.port).url()

@@ -164,6 +164,12 @@ fn write_metadata(scrape: &mut Scrape, consensus: &Consensus) {
             state.broker_count(),
         );
         scrape.gauge("dmq_brokers_online", "Brokers that are ONLINE.", count(BrokerStatus::Online));
+        let demoted = state.brokers().filter(|it| it.status == BrokerStatus::Online && it.demotion.is_some());
+        scrape.gauge(
+            "dmq_brokers_demoted",
+            "ONLINE brokers that are slow or half connected.",
+            demoted.count(),
+        );
         scrape.gauge("dmq_topics", "Topics.", state.topic_count());
         scrape.gauge("dmq_partitions", "Partitions of all topics.", state.total_partitions());
         scrape.gauge(

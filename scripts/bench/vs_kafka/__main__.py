@@ -102,6 +102,7 @@ def compare(kafka, name, options, failures):
             except (subprocess.CalledProcessError, OSError, ValueError) as error:
                 failures.append(f"{name} failed with {cluster.name}: {error}")
                 print(failures[-1], file=sys.stderr)
+        failures += [f"{name} has caused a demotion: {line}" for line in ours.demotions()]
 
 
 def publish(results, options):

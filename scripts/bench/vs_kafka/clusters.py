@@ -132,6 +132,13 @@ class Dmq(Cluster):
     def pids(self):
         return super().pids() + ([self.restarted.pid] if self.restarted else [])
 
+    def demotions(self):
+        """Returns the log lines of all demotions. No workload has a fault, so each one is wrong."""
+        logs = "".join(log.read_text() for log in self.dir.glob("**/logs/metadata-*.log"))
+        if not logs:
+            raise LookupError(f"{self.dir} has no logs of metadata nodes")
+        return [line for line in logs.splitlines() if "broker.demoted" in line]
+
     def failover_options(self):
         return ["--ephemeral"]
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerId, BrokerStatus};
+use common::{BrokerId, BrokerStatus, Demotion, DemotionCause};
 use http_api::{BrokerInfo, Check, Readiness};
 
 use crate::{
@@ -31,6 +31,9 @@ const CONTROLLER_CHECK: &str = "controller";
 
 /// Names of the checks that fail if the controller refuses a new or a running broker.
 const SESSION_CHECKS: [&str; 2] = ["registration", "heartbeat"];
+
+/// Name of the check that repeats the demotion in the metadata.
+const DEMOTION_CHECK: &str = "demotion";
 
 /// Name of the certificate readiness check.
 const CERTIFICATES_CHECK: &str = "certificates";
@@ -62,6 +65,7 @@ pub(crate) fn problems(
     });
     problems.extend(with_status(BrokerStatus::Draining).map(draining));
     for broker in with_status(BrokerStatus::Online) {
+        problems.extend(demoted(broker));
         match readiness.get(&broker.broker_id) {
             Some(Ok(readiness)) => {
                 // Without a controller, these checks would only repeat the problems of the quorum.
@@ -119,6 +123,30 @@ fn draining(broker: &BrokerInfo) -> Problem {
     Problem::new(ProblemKind::BrokerDraining, name, text).with_commands(["dmq broker list".to_owned()])
 }
 
+fn demoted(broker: &BrokerInfo) -> Option<Problem> {
+    let Demotion { cause, evidence, probation_ms, report_only } = broker.demotion.as_deref()?;
+    let name = name(broker);
+    let text = if *report_only {
+        format!("{name} would be demoted, but `broker.demotion` is `report`: {evidence}")
+    } else {
+        format!(
+            "{name} is demoted until it has had no symptom for {}; the evidence was: {evidence}",
+            duration(*probation_ms)
+        )
+    };
+    let command = match cause {
+        DemotionCause::StalledDisk | DemotionCause::SlowDisk => "iostat -x 1   # on its machine",
+        DemotionCause::Starved => "cat /proc/pressure/cpu   # on its machine; also check its CPU limit",
+        DemotionCause::BrokenLink | DemotionCause::SlowLink => {
+            "ss -tni   # on both machines; also check the firewalls"
+        }
+        DemotionCause::UnreachableListener => {
+            "nc -vz HOST PORT   # on the controller's machine; also check the firewalls"
+        }
+    };
+    Some(Problem::new(ProblemKind::BrokerDemoted, name, text).with_commands([command.to_owned()]))
+}
+
 fn unreachable(broker: &BrokerInfo, error: &str) -> Problem {
     let name = name(broker);
     let text = format!("{name} is ONLINE, but does not respond to this machine: {error}");
@@ -129,7 +157,7 @@ fn unreachable(broker: &BrokerInfo, error: &str) -> Problem {
 
 fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
     // Replicas outside the ISR are reported as problems of their partitions.
-    if !check.has_problem() || check.name == Check::IN_SYNC {
+    if !check.has_problem() || [Check::IN_SYNC, DEMOTION_CHECK].contains(&check.name.as_str()) {
         return None;
     }
     let (kind, command) = match check.name.as_str() {

@@ -50,6 +50,8 @@ pub enum ProblemKind {
     BrokerOffline,
     /// A broker is about to leave the cluster.
     BrokerDraining,
+    /// A broker is slow or half connected, so the cluster goes around it.
+    BrokerDemoted,
     /// A broker is running, but fails a readiness check.
     BrokerImpaired,
     /// The controller can reach a broker, but the observer cannot.

@@ -41,7 +41,7 @@ pub fn stop_checks(cluster: &ClusterObservation<'_>) -> Vec<StopCheck> {
     let impacts = stop_impacts(cluster.image);
     let nodes = cluster.nodes.iter().filter_map(|node| check_node(cluster.nodes, controller, node));
     let brokers = cluster.image.brokers.iter().filter(|_| is_complete(cluster.image));
-    let brokers = brokers.map(|broker| check_broker(broker, cluster.nodes, impacts.get(&broker.broker_id)));
+    let brokers = brokers.map(|broker| check_broker(broker, cluster, impacts.get(&broker.broker_id)));
     nodes.chain(brokers).collect()
 }
 
@@ -93,7 +93,12 @@ fn check_node(
     check(true, format!("{remaining} of {total} remain, and {needed} {are} needed{successor}"))
 }
 
-fn check_broker(broker: &BrokerInfo, nodes: &[ObservedNode<'_>], impact: Option<&StopImpact>) -> StopCheck {
+fn check_broker(
+    broker: &BrokerInfo,
+    cluster: &ClusterObservation<'_>,
+    impact: Option<&StopImpact>,
+) -> StopCheck {
+    let nodes = cluster.nodes;
     let is_needed = impact.is_some_and(StopImpact::interrupts_clients);
     let (can_stop, is_needed, reason) = if broker.status != BrokerStatus::Online {
         (true, false, format!("it is already {}", broker.status))
@@ -104,7 +109,10 @@ fn check_broker(broker: &BrokerInfo, nodes: &[ObservedNode<'_>], impact: Option<
             with_cause("there is no controller, so its partitions would not get new leaders", nodes),
         )
     } else if let Some(objection) = impact.and_then(StopImpact::objection) {
-        (false, is_needed, objection)
+        let mut others = cluster.image.brokers.iter().filter(|it| it.broker_id != broker.broker_id);
+        let demoted = others.find(|it| it.demotion.as_ref().is_some_and(|it| !it.report_only));
+        let cause = demoted.map(|it| format!("; broker {} is demoted, so repair it first", it.broker_id));
+        (false, is_needed, objection + &cause.unwrap_or_default())
     } else if let Some(warning) = impact.and_then(StopImpact::warning) {
         (true, is_needed, warning)
     } else {

@@ -1,7 +1,7 @@
 //! Brokers: their registration, and the controller's information about them.
 
 use common::{
-    Broker, BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, DirectoryId,
+    Broker, BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, Demotion, DirectoryId,
     DirectoryStamp, Endpoint, IncarnationId, Listener, MetadataVersion,
 };
 use serde::{Deserialize, Serialize};
@@ -110,6 +110,9 @@ pub struct BrokerInfo {
     pub capacity: Option<BrokerCapacity>,
     /// Status of the broker.
     pub status: BrokerStatus,
+    /// Set while the cluster goes around the broker, because it is slow or half connected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub demotion: Option<Box<Demotion>>,
     /// Whether the broker gets no new replicas, because it has the setting `cordoned.log.dirs`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cordoned: bool,
@@ -150,6 +153,7 @@ impl BrokerInfo {
             remote_storage: broker.remote_storage,
             capacity: broker.capacity,
             status: broker.status,
+            demotion: broker.demotion.clone(),
             cordoned: false,
             last_heartbeat: None,
             metadata_version: None,
@@ -191,6 +195,7 @@ impl From<BrokerInfo> for Broker {
             remote_storage: info.remote_storage,
             capacity: info.capacity,
             status: info.status,
+            demotion: info.demotion,
         }
     }
 }

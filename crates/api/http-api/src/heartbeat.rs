@@ -1,6 +1,7 @@
 //! `POST /api/v1/metadata/heartbeat/{brokerId}`: periodic heartbeats from brokers.
 
 use common::{BrokerEpoch, BrokerStatus, MetadataVersion, NodeId, PartitionId, Term, TopicName};
+use metadata_core::health::HealthReport;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -28,6 +29,9 @@ pub struct HeartbeatRequest {
     /// Replicas on the broker, for information only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Vec<HeldPartition>>,
+    /// The broker's measurements. A broker without them is never demoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthReport>,
 }
 
 /// A replica on a broker.

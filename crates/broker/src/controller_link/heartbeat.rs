@@ -54,6 +54,7 @@ impl LinkStateMachine {
             only_if_safe,
             deadline_is_near: self.shutdown_wait.as_ref().is_some_and(|wait| now >= wait.last_third),
             partitions: None,
+            health: None,
         };
         Some(Action::Heartbeat { url: controller.url.clone(), request })
     }

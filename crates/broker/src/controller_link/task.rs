@@ -19,6 +19,7 @@ use super::{
     state_machine::LinkStateMachine,
     types::{Action, Job, JobId, JobResult, LinkConfig, LinkEnd},
 };
+use crate::health::HealthSource;
 
 /// The task that runs a link, with its dependencies.
 #[derive(Debug)]
@@ -35,6 +36,7 @@ pub(crate) struct ControllerLinkTask {
     pub(crate) is_quorum_id_stored: AtomicBool,
     /// The image to which pulled metadata is applied.
     pub(crate) image: SharedImage,
+    pub(crate) health: HealthSource,
 }
 
 impl ControllerLinkTask {
@@ -70,7 +72,8 @@ impl ControllerLinkTask {
         let result = match job.action {
             Action::Discover => JobResult::Discovered(self.discover().await),
             Action::Register { url } => JobResult::Registered(self.register(&url).await),
-            Action::Heartbeat { url, request } => {
+            Action::Heartbeat { url, mut request } => {
+                request.health = Some(self.health.for_heartbeat());
                 JobResult::Heartbeat(self.send_heartbeat(&url, &request).await)
             }
             Action::Pull { url, since } => JobResult::Pulled(self.pull(&url, since).await),

@@ -42,7 +42,8 @@ pub use address::{Address, InvalidAddress};
 pub use admin::NewTopic;
 pub use cluster::{Cluster, ClusterError, ClusterOptions, Leader, LeaderHint};
 pub use connection::{
-    BrokerConnections, Connection, ConnectionOptions, PendingResponse, PendingWrite, RequestError,
+    BrokerConnections, Connection, ConnectionOptions, FailureDetector, PendingResponse, PendingWrite,
+    RequestError,
 };
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;

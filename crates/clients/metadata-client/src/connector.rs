@@ -67,10 +67,7 @@ impl Connector {
                 Encryption::Foreign(None) => transport::connect_plain(&host, port).await,
             }
         };
-        let stream = tokio::time::timeout(self.timeout, connecting).await.map_err(|_| {
-            let message = format!("timed out after {} ms", self.timeout.as_millis());
-            io::Error::new(io::ErrorKind::TimedOut, message)
-        })??;
+        let stream = transport::connect_within(&host, self.timeout, connecting).await?;
         if let Some(idle) = self.keepalive_idle {
             stream.set_keepalive(idle, KEEPALIVE_INTERVAL, KEEPALIVE_PROBES)?;
         }

@@ -15,10 +15,7 @@ use transport::Tls;
 
 use crate::{
     connector::{ConnectionPool, Connector, Encryption, RequestBody, in_memory},
-    http::{
-        HttpClient, HttpError, HttpOptions, HttpResponse, POOL_IDLE_TIMEOUT, Sender, classify, parse_url,
-        read_body,
-    },
+    http::{HttpClient, HttpError, HttpOptions, HttpResponse, Sender, classify, parse_url, read_body},
 };
 
 /// The buffer of a connection. It stays full while the user does not read the response.
@@ -67,7 +64,7 @@ impl ForwardClient {
         let connector = Connector { timeout: connect_timeout, keepalive_idle: None, encryption };
         let inner = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(POOL_IDLE_TIMEOUT)
+            .pool_idle_timeout(transport::IDLE_TIMEOUT)
             .http1_max_buf_size(BUFFER_BYTES_MAX)
             .build(connector);
         Self { inner }

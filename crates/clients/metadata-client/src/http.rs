@@ -69,10 +69,6 @@ impl Default for HttpOptions {
 /// response to a client that does not read.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 
-/// How long an idle connection stays open. This is shorter than the servers' idle timeout, so the
-/// client closes first and never sends a request on a connection that is being closed.
-pub(crate) const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-
 /// A request for [`HttpClient::send`].
 #[derive(Debug, Clone)]
 pub struct HttpRequest {
@@ -230,7 +226,7 @@ impl HttpClient {
         let connector = Connector { timeout: options.connect_timeout, keepalive_idle: None, encryption };
         let inner = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(POOL_IDLE_TIMEOUT)
+            .pool_idle_timeout(transport::IDLE_TIMEOUT)
             .http1_max_buf_size(BUFFER_BYTES_MAX)
             .build(connector);
         Self::with_pool(inner, options, sender)

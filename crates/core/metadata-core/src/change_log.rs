@@ -124,6 +124,9 @@ fn estimated_bytes(event: &Event) -> usize {
                 let listeners = broker.listeners.iter();
                 broker.host.len() + listeners.map(|it| size_of::<Listener>() + it.host.len()).sum::<usize>()
             }
+            Event::BrokerDemotionChanged { demotion, .. } => {
+                demotion.as_ref().map_or(0, |it| it.evidence.len())
+            }
             Event::AclsChanged { added, removed } => {
                 let texts = |acl: &AclBinding| acl.resource_name.len() + acl.principal.as_str().len();
                 added.iter().chain(removed).map(|acl| size_of::<AclBinding>() + texts(acl)).sum()

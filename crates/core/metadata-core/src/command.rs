@@ -17,9 +17,9 @@ use access::{
     users::DecoyKey,
 };
 use common::{
-    BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, CommitPoint, DirectoryId, DirectoryStamp,
-    IncarnationId, LeaderEpoch, Listener, PartitionEpoch, PartitionId, PrincipalName, QuorumId, TierPointer,
-    TopicId, TopicName,
+    BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, CommitPoint, Demotion, DirectoryId,
+    DirectoryStamp, IncarnationId, LeaderEpoch, Listener, PartitionEpoch, PartitionId, PrincipalName,
+    QuorumId, TierPointer, TopicId, TopicName,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -217,6 +217,9 @@ pub enum Command {
     },
     /// Marks an OFFLINE broker as ONLINE, because it sends heartbeats again with the same epoch.
     UnfenceBroker { broker_id: BrokerId, broker_epoch: BrokerEpoch },
+    /// Demotes a broker, or restores it with `None`. A demoted broker gives up its leaders, and
+    /// leaves the ISRs that can do without it.
+    SetDemotion { broker_id: BrokerId, broker_epoch: BrokerEpoch, demotion: Option<Demotion> },
     /// Prepares a broker for its shutdown: it becomes DRAINING, and other brokers take over the
     /// partitions that it leads.
     DrainBroker { broker_id: BrokerId, broker_epoch: BrokerEpoch },
@@ -345,6 +348,7 @@ impl Command {
             | Self::ExpectBroker { .. }
             | Self::FenceBrokers { .. }
             | Self::UnfenceBroker { .. }
+            | Self::SetDemotion { .. }
             | Self::DrainBroker { .. }
             | Self::GrantShutdown { .. }
             | Self::RemoveBroker { .. }

@@ -164,7 +164,11 @@ fn partition_without_tier(topic_id: TopicId, partition: &Partition) -> u64 {
 
 pub(crate) fn broker(broker: &Broker) -> u64 {
     let digest = broker_without_storage(broker);
-    if broker.remote_storage { Digest::new(11).word(digest).finish() } else { digest }
+    let digest = if broker.remote_storage { Digest::new(11).word(digest).finish() } else { digest };
+    broker.demotion.as_deref().map_or(digest, |it| {
+        let hash = Digest::new(digest).word(it.cause as u64).bytes(it.evidence.as_bytes());
+        hash.word(it.probation_ms).word(it.report_only.into()).finish()
+    })
 }
 
 fn broker_without_storage(broker: &Broker) -> u64 {

@@ -9,7 +9,10 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerId, MinInsyncReplicas, Partition, Topic};
+use common::{
+    BrokerId, Impairment, MinInsyncReplicas, Partition, Topic,
+    demotion::{is_dispensable, members_needed},
+};
 use settings::{
     broker_config::LOG_CLEANUP_PAUSED,
     topic_config::{min_insync_replicas, unclean_leader_election_enable},
@@ -32,6 +35,15 @@ pub(crate) struct ElectionCandidates<'a> {
     /// Whether a broker is ONLINE at the time of the election, which can differ from the current
     /// state.
     pub(crate) is_online: &'a dyn Fn(BrokerId) -> bool,
+}
+
+impl ElectionCandidates<'_> {
+    /// Returns the ONLINE member of `isr` that is least impaired. Among equals, `current` stays,
+    /// and otherwise the first one leads.
+    pub(crate) fn choose_leader(self, isr: &[BrokerId], current: Option<BrokerId>) -> Option<BrokerId> {
+        let online = isr.iter().copied().filter(|id| (self.is_online)(*id));
+        online.min_by_key(|id| (self.brokers.impairment(*id), Some(*id) != current))
+    }
 }
 
 impl ElectionRules {
@@ -65,8 +77,8 @@ impl ElectionRules {
 /// - Members that are not ONLINE leave the ISR, unless it would be empty. In that case, the first
 ///   eligible ONLINE replica becomes the ISR. Without one, the ISR stays as it is, unless the topic
 ///   allows unclean elections.
-/// - The leader stays if it is ONLINE and in the ISR. Otherwise the first ONLINE member of the ISR,
-///   in the order of `replicas`, becomes the leader. Without one, the partition has no leader.
+/// - The leader is [chosen](ElectionCandidates::choose_leader) from the ISR, which has the order of
+///   `replicas`. Without an ONLINE member, the partition has no leader.
 ///
 /// Fencing, draining, registration and the return of a broker all use this rule.
 pub(crate) fn update_leadership(
@@ -76,14 +88,13 @@ pub(crate) fn update_leadership(
 ) -> Option<Partition> {
     let ElectionCandidates { is_online, .. } = candidates;
     let all_online = partition.isr.iter().all(|member| is_online(*member));
-    if all_online && partition.leader.is_some_and(|leader| partition.isr.contains(&leader)) {
+    let is_best = |leader| candidates.choose_leader(&partition.isr, Some(leader)) == Some(leader);
+    if all_online && partition.leader.is_some_and(is_best) {
         return None;
     }
-    let online = |ids: &[BrokerId]| ids.iter().copied().filter(|id| is_online(*id)).collect::<Vec<_>>();
-    let mut isr = online(&partition.isr);
+    let mut isr: Vec<_> = partition.isr.iter().copied().filter(|id| is_online(*id)).collect();
     if isr.is_empty() {
-        isr = online(&partition.eligible_leader_replicas);
-        isr.truncate(1);
+        isr.extend(candidates.choose_leader(&partition.eligible_leader_replicas, None));
     }
     if isr.is_empty() {
         if rules.unclean
@@ -93,14 +104,40 @@ pub(crate) fn update_leadership(
         }
         isr.clone_from(&partition.isr);
     }
-    let stays = partition.leader.filter(|leader| is_online(*leader) && isr.contains(leader));
-    // The ISR has the same order as `replicas`.
-    let leader = stays.or_else(|| isr.iter().copied().find(|member| is_online(*member)));
-    with_leader_and_isr(partition, rules, leader, isr)
+    with_leader_and_isr(partition, rules, candidates.choose_leader(&isr, partition.leader), isr)
+}
+
+/// Takes the leadership from a demoted broker, and removes the demoted members that the ISR can do
+/// without. Returns `None` if nothing changes.
+pub(crate) fn avoid_impaired(
+    partition: &Partition,
+    rules: ElectionRules,
+    candidates: ElectionCandidates<'_>,
+) -> Option<Partition> {
+    let impairment_of = |id| candidates.brokers.impairment(id);
+    if partition.is_offline() || partition.isr.iter().all(|id| impairment_of(*id).is_none()) {
+        return None;
+    }
+    let min_isr = partition.min_isr(rules.min_insync);
+    let stays = |id: &BrokerId| {
+        // A blocked member stores no second copy. It joins again if it can follow this leader.
+        let is_blocked = impairment_of(*id) == Some(Impairment::Blocked);
+        let needed = if is_blocked { min_isr } else { members_needed(min_isr) };
+        !is_dispensable(*id, &partition.isr, needed, impairment_of)
+    };
+    let mut isr: Vec<_> = partition.isr.iter().copied().filter(stays).collect();
+    // A leader that its followers cannot reach may have removed them already.
+    if isr.iter().all(|id| impairment_of(*id) == Some(Impairment::Blocked))
+        && let Some(eligible) = candidates.choose_leader(&partition.eligible_leader_replicas, None)
+        && impairment_of(eligible) < Some(Impairment::Blocked)
+    {
+        isr = vec![eligible];
+    }
+    with_leader_and_isr(partition, rules, candidates.choose_leader(&isr, partition.leader), isr)
 }
 
 /// Moves leadership to the preferred replica. Returns `None` if that replica already leads, is out
-/// of sync, or is not ONLINE.
+/// of sync, is demoted, or is not ONLINE.
 pub(crate) fn elect_preferred_leader(
     partition: &Partition,
     rules: ElectionRules,
@@ -108,7 +145,7 @@ pub(crate) fn elect_preferred_leader(
 ) -> Option<Partition> {
     let preferred = *partition.replicas.first()?;
     let eligible = partition.isr.contains(&preferred) && (candidates.is_online)(preferred);
-    if eligible {
+    if eligible && candidates.brokers.impairment(preferred).is_none() {
         with_leader_and_isr(partition, rules, Some(preferred), partition.isr.clone())
     } else {
         None
@@ -128,7 +165,9 @@ pub(crate) fn elect_uncleanly(
 ) -> Option<Partition> {
     let settled = partition.replicas.iter().copied().take(partition.settled_replicas());
     let disk_lost_at = |id: &BrokerId| candidates.brokers.get(*id).and_then(|broker| broker.disk_lost_at);
-    let leader = settled.filter(|id| (candidates.is_online)(*id)).min_by_key(disk_lost_at)?;
+    let leader = settled
+        .filter(|id| (candidates.is_online)(*id))
+        .min_by_key(|id| (disk_lost_at(id), candidates.brokers.impairment(*id)))?;
     // The logs of the former eligible replicas may diverge from the new leader's log.
     let after = Partition {
         leader: Some(leader),

@@ -13,8 +13,8 @@ use access::{
     users::DecoyKey,
 };
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, PrincipalName, QuorumId, Topic, TopicId,
-    TopicName,
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, Demotion, Partition, PrincipalName, QuorumId, Topic,
+    TopicId, TopicName,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -95,6 +95,16 @@ pub enum Event {
         broker_epoch: BrokerEpoch,
         /// The new status.
         status: BrokerStatus,
+    },
+    /// A broker was demoted or restored.
+    #[serde(rename_all = "camelCase")]
+    BrokerDemotionChanged {
+        /// The broker id.
+        broker_id: BrokerId,
+        /// The broker epoch.
+        broker_epoch: BrokerEpoch,
+        /// The decision with its evidence, or `None` if the broker was restored.
+        demotion: Option<Demotion>,
     },
     /// Broker settings changed.
     #[serde(rename_all = "camelCase")]

@@ -50,6 +50,10 @@ impl State {
             Event::BrokerStatusChanged { broker_id, broker_epoch, status } => {
                 self.brokers.set_status(*broker_id, *broker_epoch, *status).map(PreviousValue::Status)
             }
+            Event::BrokerDemotionChanged { broker_id, broker_epoch, demotion } => {
+                let broker = self.brokers.get(*broker_id).filter(|it| it.broker_epoch == *broker_epoch)?;
+                self.register_broker(&Broker { demotion: demotion.clone().map(Box::new), ..broker.clone() })
+            }
             Event::BrokerConfigsChanged { broker_id, configs } => {
                 if let Some(id) = broker_id {
                     self.brokers.get(*id)?;

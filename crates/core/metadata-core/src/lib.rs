@@ -22,6 +22,7 @@ mod digest;
 mod election;
 pub mod event;
 mod evolve;
+pub mod health;
 pub mod kv;
 mod lineage;
 pub mod outcome;

@@ -244,6 +244,7 @@ impl State {
                 directory_id: logs.and_then(|logs| logs.directory_id),
                 directory_stamp: None,
                 disk_lost_at: None,
+                demotion: None,
                 status: BrokerStatus::Offline,
                 ..broker
             };
@@ -261,6 +262,7 @@ fn new_broker(logs: &BrokerLogs) -> Broker {
         directory_id: None,
         directory_stamp: None,
         disk_lost_at: None,
+        demotion: None,
         public_key: None,
         host: logs.host.clone(),
         port: logs.port,

@@ -30,9 +30,9 @@ impl PreviousValue {
             | Event::GroupConfigsChanged { .. } => read(json, Self::Configs),
             Event::PartitionsAdded { .. } => read(json, Self::NumPartitions),
             Event::PartitionsChanged { .. } => read(json, Self::Partitions),
-            Event::BrokerRegistered { .. } | Event::BrokerRemoved { .. } => {
-                read(json, |broker| Self::Broker(Box::new(broker)))
-            }
+            Event::BrokerRegistered { .. }
+            | Event::BrokerDemotionChanged { .. }
+            | Event::BrokerRemoved { .. } => read(json, |broker| Self::Broker(Box::new(broker))),
             Event::BrokerStatusChanged { .. } => read(json, Self::Status),
             Event::UserChanged { .. } => read(json, |user: User| Self::User(Arc::new(user))),
             Event::QuotasChanged { .. } => read(json, Self::Quotas),
@@ -76,7 +76,7 @@ impl State {
             (Event::PartitionsChanged { topic_name, topic_id, .. }, PreviousValue::Partitions(before)) => {
                 self.change_partitions(topic_name, *topic_id, &before);
             }
-            (Event::BrokerRegistered { .. } | Event::BrokerRemoved { .. }, PreviousValue::Broker(before)) => {
+            (_, PreviousValue::Broker(before)) => {
                 self.revert_broker(event, *before);
             }
             (Event::BrokerRegistered { broker }, _) => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerEpoch, BrokerId, LeaderEpoch, Partition};
+use common::{BrokerEpoch, BrokerId, Impairment, LeaderEpoch, Partition};
 
 use crate::{IsrMember, IsrProposal};
 
@@ -15,9 +15,16 @@ pub struct PartitionMetadata {
     /// registrations. Only these replicas can join the ISR (KIP-841, KIP-903). A change here
     /// matters even if `partition` stays the same.
     pub online: BTreeMap<BrokerId, BrokerEpoch>,
+    /// The replicas on demoted brokers. They are in the ISR only while it needs them.
+    pub demoted: Box<[(BrokerId, Impairment)]>,
 }
 
 impl PartitionMetadata {
+    /// Creates the metadata for a partition without demoted replicas.
+    pub fn new(partition: Partition, online: BTreeMap<BrokerId, BrokerEpoch>) -> Self {
+        Self { partition, online, demoted: Box::default() }
+    }
+
     /// Returns a proposal for `me` to leave the ISR because its disk failed. Producers then no
     /// longer wait for it, and another replica leads.
     ///

@@ -284,6 +284,7 @@ mod tests {
             directory_id: None,
             directory_stamp: None,
             disk_lost_at: None,
+            demotion: None,
             host: "localhost".into(),
             port: 1,
             kafka_port: None,

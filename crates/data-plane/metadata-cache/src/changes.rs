@@ -94,7 +94,9 @@ impl Changes {
             Event::BrokerRegistered { broker } => {
                 self.brokers.insert(broker.broker_id);
             }
-            Event::BrokerStatusChanged { broker_id, .. } | Event::BrokerRemoved { broker_id } => {
+            Event::BrokerStatusChanged { broker_id, .. }
+            | Event::BrokerDemotionChanged { broker_id, .. }
+            | Event::BrokerRemoved { broker_id } => {
                 self.brokers.insert(*broker_id);
             }
             Event::BrokerConfigsChanged { .. } => (self.configs, self.topic_defaults) = (true, true),

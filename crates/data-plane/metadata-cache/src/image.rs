@@ -10,9 +10,12 @@ use std::{
 };
 
 use common::{
-    BrokerId, BrokerStatus, ClusterId, Endpoint, MetadataVersion, Partition, limits::REPLICATION_FACTOR_MAX,
+    Broker, BrokerId, BrokerStatus, ClusterId, DemotionCause, Endpoint, MetadataVersion, Partition,
+    limits::REPLICATION_FACTOR_MAX,
 };
+use futures_util::future::BoxFuture;
 use http_api::{AccessImage, ClusterImage, ClusterMetadata, DeltaSet, quotas::QuotaInfo};
+use kafka_client::{Address, FailureDetector};
 use metadata_core::{Event, MetadataPosition, State, recovery::is_recovered_between};
 use runtime::lock::abort_if_poisoned;
 use thiserror::Error;
@@ -165,19 +168,17 @@ impl MetadataImage {
         }
     }
 
-    /// Waits until the controller fences `broker`, or another process registers with its id. If
-    /// the broker is already fenced, only the latter counts.
-    ///
-    /// Stop waiting for a response then. A host that has lost power closes no connections, so the
-    /// request would otherwise last until its timeout.
+    /// Waits until the controller fences `broker` or demotes it for a broken link, or another
+    /// process registers with its id. A state in which the broker already is does not count.
     pub async fn wait_for_failure(&self, broker: BrokerId) {
-        let process = |state: &State| {
-            state.broker(broker).map(|it| (it.incarnation_id, it.status == BrokerStatus::Offline))
-        };
-        let (first_id, was_fenced) = self.read(process).unzip();
-        let has_failed = |state: &State| {
-            let (id, is_fenced) = process(state).unzip();
-            id != first_id || (is_fenced == Some(true) && was_fenced == Some(false))
+        let process =
+            |state: &State| state.broker(broker).map(|it| (it.incarnation_id, is_fenced(it), is_cut_off(it)));
+        let first = self.read(process);
+        let has_failed = |state: &State| match (first, process(state)) {
+            (Some((first_id, was_fenced, was_cut_off)), Some((id, is_fenced, is_cut_off))) => {
+                id != first_id || (is_fenced && !was_fenced) || (is_cut_off && !was_cut_off)
+            }
+            (first, current) => first != current,
         };
         self.wait_for(|state| has_failed(state).then_some(())).await;
     }
@@ -248,6 +249,31 @@ impl MetadataImage {
         }
         Ok(changes)
     }
+}
+
+impl FailureDetector for MetadataImage {
+    fn is_suspected(&self, address: &Address) -> bool {
+        self.read(|state| broker_at(state, address).is_some_and(|it| is_fenced(it) || is_cut_off(it)))
+    }
+
+    fn next_failure<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, ()> {
+        Box::pin(async {
+            let broker = self.wait_for(|state| Some(broker_at(state, address)?.broker_id)).await;
+            self.wait_for_failure(broker).await;
+        })
+    }
+}
+
+fn broker_at<'a>(state: &'a State, address: &Address) -> Option<&'a Broker> {
+    state.brokers().find(|it| it.inter_broker_address().is_some_and(|own| Address::from(own) == *address))
+}
+
+fn is_fenced(broker: &Broker) -> bool {
+    broker.status == BrokerStatus::Offline
+}
+
+fn is_cut_off(broker: &Broker) -> bool {
+    broker.demotion.as_ref().is_some_and(|it| it.cause == DemotionCause::BrokenLink && !it.report_only)
 }
 
 /// Adds the changes of replicas that `event` makes.

@@ -301,16 +301,7 @@ impl<'a> Delivery<'a> {
             let pending = connection.start(request, VERSION_WITH_NAMES, REPLICATION_TIMEOUT).await?;
             pending.response().await
         };
-        let response = tokio::select! {
-            biased;
-            response = exchange => response,
-            () = self.gateway.image.wait_for_failure(leader) => {
-                self.in_doubt = true;
-                let detail = format!("the leader (broker {leader}) has failed");
-                return Err(DeliveryError::Retry(Problem::new(ErrorCode::LeaderUnreachable, detail)));
-            }
-        };
-        match response {
+        match exchange.await {
             Ok(response) => {
                 self.gateway.peers.record_response(leader);
                 self.check_response(&response)

@@ -368,14 +368,7 @@ impl RecordService {
             ..FetchRequest::default()
         };
         self.peers.admit(leader)?;
-        let response = tokio::select! {
-            biased;
-            response = self.fetch_connections.call_alone(leader, &address, &request) => response,
-            () = self.image.wait_for_failure(leader) => {
-                self.fetch_connections.forget(leader);
-                return Err(unreachable("the leader has failed"));
-            }
-        };
+        let response = self.fetch_connections.call_alone(leader, &address, &request).await;
         let response = response.inspect_err(|_| self.peers.record_failure(leader));
         let mut response = response.map_err(|error| unreachable(&error.to_string()))?;
         self.peers.record_response(leader);

@@ -116,7 +116,7 @@ pub fn partition(
         ..Default::default()
     };
     let online = replicas.iter().map(|id| (*id, EPOCH)).collect();
-    let metadata = PartitionMetadata { partition, online };
+    let metadata = PartitionMetadata::new(partition, online);
     let config = Arc::new(TopicConfig::new(settings));
     let partition = Arc::new(Partition::new(name, DesiredState { metadata, config }, services));
     let dir = Path::new("orders-0");

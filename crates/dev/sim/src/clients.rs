@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
     altered_files::replicas,
     cleanup, cluster,
     durability::SyncedRecords,
     features::Feature,
+    gray_failures::SICK_FROM_MS,
     groups, intruder, jobs, keys, operator,
     plan::Plan,
     quorum, records, schemas, streams,
@@ -40,6 +41,7 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
             synced,
             pause,
             rest_writers,
+            plan.has(Feature::OneSickBroker).then(|| Instant::now() + Duration::from_millis(SICK_FROM_MS)),
         ));
         clients.spawn(topics::create_and_use(metadata(), brokers(), history.add_client("topics")));
     }

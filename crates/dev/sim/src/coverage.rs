@@ -22,8 +22,10 @@ use tracing_subscriber::{
 use crate::{effects::Effect, servers::closed_segments::LogKind, triggers::Logged};
 
 /// The log events of rare situations. Each must be reached by at least one run of a long search.
-const RARE: [&str; 17] = [
+const RARE: [&str; 19] = [
     "broker.data_lost",
+    "broker.demoted",
+    "broker.restored",
     "broker.silent",
     "controller.deposed",
     "controller.held_up",

@@ -45,6 +45,14 @@ pub(crate) enum Fault {
     Separate { other: u16, for_ms: u64 },
     /// Data from the server is delayed.
     Delay { latency_ms: u64, for_ms: u64 },
+    /// A tenth of the packets from the server are lost, and sent again.
+    LosePackets { for_ms: u64 },
+    /// A firewall drops the connections that another broker, or all others, open to a broker.
+    Firewall { from: Option<u16>, for_ms: u64 },
+    /// The process runs only during a tenth of each period.
+    Starve { period_ms: u64, for_ms: u64 },
+    /// The syncs of a broker take longer. They can take as long as the fault lasts.
+    SlowSyncs { sync_ms: u64, for_ms: u64 },
     /// All connections of the server break.
     ResetConnections,
     /// Commits of the database take longer.
@@ -215,6 +223,10 @@ impl Fault {
             | Self::HoldResponses { for_ms }
             | Self::Separate { for_ms, .. }
             | Self::Delay { for_ms, .. }
+            | Self::LosePackets { for_ms }
+            | Self::Firewall { for_ms, .. }
+            | Self::Starve { for_ms, .. }
+            | Self::SlowSyncs { for_ms, .. }
             | Self::SlowDisk { for_ms, .. }
             | Self::FullDisk { for_ms }
             | Self::LostDatabase { for_ms }

@@ -34,6 +34,9 @@ pub(crate) enum Feature {
     SegmentRot,
     /// Any files of one broker are altered while it is down. All replicas are compared at the end.
     AlteredFiles,
+    /// The only fault is a slow or half connected broker. It must be demoted, and no write may wait
+    /// for long.
+    OneSickBroker,
 }
 
 impl Plan {

@@ -37,6 +37,9 @@ struct Environment {
     now_ms: AtomicU64,
     /// The skew of the wall clock.
     clock_error_ms: AtomicI64,
+    /// The duration of a slow sync, and the end of that fault.
+    slow_sync_ms: AtomicU64,
+    slow_until_ms: AtomicU64,
 }
 
 /// A running process. Its runtime has a clock of its own.
@@ -64,13 +67,25 @@ impl SimulatedHost for Environment {
         let now_ms = START_UNIX_MS + self.now_ms.load(Ordering::Relaxed);
         now_ms.saturating_add_signed(self.clock_error_ms.load(Ordering::Relaxed))
     }
+
+    fn sync_time(&self) -> Duration {
+        let is_slow = self.now_ms.load(Ordering::Relaxed) < self.slow_until_ms.load(Ordering::Relaxed);
+        Duration::from_millis(if is_slow { self.slow_sync_ms.load(Ordering::Relaxed) } else { 1 })
+    }
 }
 
 impl Host {
     pub(crate) fn new(address: Ipv4Addr, network: Arc<Network>) -> Self {
-        let (now_ms, clock_error_ms) = Default::default();
+        let (now_ms, clock_error_ms, slow_sync_ms, slow_until_ms) = Default::default();
         Self {
-            environment: Arc::new(Environment { address, network, now_ms, clock_error_ms }),
+            environment: Arc::new(Environment {
+                address,
+                network,
+                now_ms,
+                clock_error_ms,
+                slow_sync_ms,
+                slow_until_ms,
+            }),
             process: None,
         }
     }
@@ -86,6 +101,11 @@ impl Host {
     /// Shifts the wall clock by `by_ms`.
     pub(crate) fn move_clock(&self, by_ms: i64) {
         self.environment.clock_error_ms.fetch_add(by_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn slow_down_syncs(&self, sync_ms: u64, until_ms: u64) {
+        self.environment.slow_sync_ms.store(sync_ms, Ordering::Relaxed);
+        self.environment.slow_until_ms.store(until_ms, Ordering::Relaxed);
     }
 
     /// Resets the wall clock to the correct time.

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     fn state(term: u64, is_leader: bool, applied: u64, digest: u64) -> NodeState {
-        NodeState { term, is_leader, applied, digest, online_brokers: Vec::new(), under_replicated: 0 }
+        NodeState { term, is_leader, applied, digest, ..NodeState::default() }
     }
 
     #[test]

@@ -22,6 +22,7 @@ mod entropy;
 mod events;
 mod faults;
 mod features;
+mod gray_failures;
 mod groups;
 mod host;
 mod intruder;
@@ -53,6 +54,7 @@ mod triggers;
 mod waiting;
 mod workload;
 
+pub use gray_failures::GrayFailure;
 pub use scenario::{SimCluster, Stopwatch, eventually, scenario, scenario_with_nodes, sleep_ms};
 pub use servers::{BrokerFile, BrokerFiles};
 

@@ -32,6 +32,8 @@ pub(crate) struct Machine {
     /// The delay before a process that has exited starts again.
     pub(crate) restart_pause_ms: u64,
     paused_until_ms: u64,
+    /// The period of a starved process, and the end of that fault.
+    pub(crate) starvation: (u64, u64),
     /// The time until which a metadata node uses a substitute database, if it does.
     other_database_until_ms: Option<u64>,
 }
@@ -75,6 +77,7 @@ impl Machine {
             start_at_ms: 0,
             restart_pause_ms: RESTART_PAUSE_MS,
             paused_until_ms: 0,
+            starvation: (0, 0),
             other_database_until_ms: None,
         }
     }
@@ -100,7 +103,9 @@ impl Machine {
             self.start().map_err(|error| format!("cannot start {}: {error}", self.id))?;
             event = Some(format!("{} starts", self.id).into());
         }
-        self.host.step(now_ms, now_ms < self.paused_until_ms);
+        let (period_ms, starved_until_ms) = self.starvation;
+        let is_starved = now_ms < starved_until_ms && now_ms % period_ms >= period_ms / 10;
+        self.host.step(now_ms, is_starved || now_ms < self.paused_until_ms);
         // Until the end of this step, the process has only seen errors of its disk.
         if self.server.has_lost_power() {
             self.cut_power(now_ms, self.restart_pause_ms);
@@ -195,6 +200,8 @@ impl Machine {
         self.start_at_ms = self.start_at_ms.min(now_ms);
         self.paused_until_ms = self.paused_until_ms.min(now_ms);
         self.other_database_until_ms = self.other_database_until_ms.map(|until_ms| until_ms.min(now_ms));
+        self.starvation = (0, 0);
+        self.host.slow_down_syncs(0, 0);
         self.host.correct_clock();
         self.server.end_faults(u64::MAX);
         self.server.cancel_disk_fault();

@@ -40,10 +40,15 @@ pub(crate) async fn operate(metadata: MetadataClient, brokers: Vec<u16>, history
             tracing::debug!("an operation failed: {error}");
         }
     }
-    let deadline = Instant::now() + TIME_LIMIT;
+    let mut deadline = Instant::now() + TIME_LIMIT;
     let mut result = operator.check_moves().await;
     while result.is_err() && Instant::now() < deadline {
         sleep(CHECK_PAUSE).await;
+        // A move to a demoted broker waits for its restoration, which has a limit of its own.
+        let brokers = operator.metadata.call(&api::brokers()).await.unwrap_or_default();
+        if brokers.iter().any(|broker| broker.demotion.is_some()) {
+            deadline = Instant::now() + TIME_LIMIT;
+        }
         result = operator.check_moves().await;
     }
     history.client_finished(result);

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The default session timeout of brokers.
-const SESSION_MS: u64 = 3_000;
+pub(crate) const SESSION_MS: u64 = 3_000;
 
 /// The duration of the fault phase.
 const DURATION_MS: u64 = 20_000;
@@ -242,6 +242,9 @@ impl Plan {
         plan.add_database_faults();
         if plan.has(Feature::AlteredFiles) {
             plan.add_altered_files();
+        }
+        if brokers > 0 {
+            plan.add_gray_failures();
         }
         plan
     }

@@ -6,11 +6,12 @@ use drill::{RecordLoad, RecordWorkload};
 use http_api::{CreateTopicRequest, ErrorCode};
 use metadata_client::{MetadataClient, api};
 use runtime::clock;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::{kafka_addresses, url},
     durability::SyncedRecords,
+    gray_failures::WRITE_WAIT_MAX,
     workload::{History, Phase},
 };
 
@@ -33,7 +34,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Writes and reads records until the last phase, and then accounts for each of them. Each producer
 /// pauses for `pause` between two records. Some records are written over REST by `rest_writers`
-/// clients.
+/// clients. From `sick_from`, one broker is sick, and no write may wait for it.
 pub(crate) async fn write_and_read(
     metadata: MetadataClient,
     brokers: Vec<u16>,
@@ -41,6 +42,7 @@ pub(crate) async fn write_and_read(
     synced: SyncedRecords,
     pause: Duration,
     rest_writers: u32,
+    sick_from: Option<Instant>,
 ) {
     create_topic(&metadata, TOPIC).await;
     let bootstrap = kafka_addresses(&brokers);
@@ -57,6 +59,10 @@ pub(crate) async fn write_and_read(
     history.records_resumed();
     history.wait_for(Phase::Last).await;
     check_copies(&records, &synced, &history);
+    let longest = sick_from.and_then(|start| records.history().latency(start.., 100));
+    if let Some(longest) = longest.filter(|longest| *longest > WRITE_WAIT_MAX) {
+        history.report_violation(format!("a write has waited {longest:?} for the only sick broker"));
+    }
     match records.finish(TIME_LIMIT).await {
         Ok(verdicts) => {
             let acknowledged = verdicts.values().map(|verdict| verdict.acknowledged).sum();

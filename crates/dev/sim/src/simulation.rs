@@ -20,6 +20,7 @@ use crate::{
     events::{Event, EventLog},
     faults::{Fault, PlannedFault},
     features::Feature,
+    gray_failures::Demotions,
     host::Host,
     invariants::Invariants,
     logs,
@@ -36,6 +37,12 @@ use crate::{
 
 /// After the repair, each step of the recovery must succeed within this time.
 const RECOVERY_MS: u64 = 30_000;
+
+/// A fault stays in the reports of the brokers for this long, and can still cause a demotion.
+const REPORT_MS: u64 = 3_500;
+
+/// After the repair, each demotion must end within this time.
+const RESTORATION_MS: u64 = 120_000;
 
 /// The minimum number of writes that must be acknowledged during the faults for a run to count.
 const WRITES_MIN: u64 = 10;
@@ -87,6 +94,7 @@ pub(crate) struct Simulation<'a> {
     history: History,
     pub(crate) synced: SyncedRecords,
     pub(crate) invariants: Invariants,
+    demotions: Demotions,
     pub(crate) events: EventLog,
     /// Determines the order of the hosts in each step.
     order: Rng,
@@ -150,6 +158,7 @@ impl<'a> Simulation<'a> {
             history: History::default(),
             synced,
             invariants: Invariants::new(plan.steady_brokers()),
+            demotions: Demotions::default(),
             events: EventLog::default(),
             order: stream(plan.seed, 3),
             schedule: Schedule::new(plan.faults.clone(), plan.triggered_faults.clone()),
@@ -169,6 +178,11 @@ impl<'a> Simulation<'a> {
             self.step()?;
         }
         let during_faults = self.history.progress();
+        if self.plan.has(Feature::OneSickBroker) && self.demotions.count != 1 && !self.plan.faults.is_empty()
+        {
+            let message = format!("one broker is sick, but there were {} demotions", self.demotions.count);
+            return Err(self.failure(FailureKind::Inconsistent, message));
+        }
         self.repair();
         self.check_recovery(&during_faults)?;
         self.check_coverage(&during_faults).map_err(|message| self.failure(FailureKind::Vacuous, message))
@@ -227,6 +241,11 @@ impl<'a> Simulation<'a> {
             self.schedule.observe(self.now_ms, id, Logged::take());
             let state = machine.state();
             let event = event.map_err(|message| self.failure(FailureKind::Ended, message))?;
+            // The scripts of scenarios decide themselves which demotions they expect.
+            if let Some(state) = state.as_ref().filter(|_| self.plan.brokers > 0) {
+                let checked = self.demotions.observe(self.plan, self.now_ms, state);
+                checked.map_err(|message| self.failure(FailureKind::Inconsistent, message))?;
+            }
             let elected = state.map_or(Ok(None), |state| self.invariants.observe(id, state));
             let elected = elected.map_err(|message| self.failure(FailureKind::Inconsistent, message))?;
             for event in event.into_iter().chain(elected.map(Event::from)) {
@@ -247,10 +266,12 @@ impl<'a> Simulation<'a> {
     ///
     /// # Errors
     /// Returns an error if the files of a broker cannot be replaced or damaged.
-    fn apply(&mut self, planned: &PlannedFault) -> io::Result<()> {
+    pub(crate) fn apply(&mut self, planned: &PlannedFault) -> io::Result<()> {
         let now_ms = self.now_ms;
         let hosts: Vec<Ipv4Addr> =
             self.machines.iter().map(|machine| machine.host.address()).chain([CLIENTS]).collect();
+        let brokers = self.machines.iter().filter(|machine| matches!(machine.server, Server::Broker(_)));
+        let brokers: Vec<u16> = brokers.map(|machine| machine.id).collect();
         let Some(machine) = self.machines.iter_mut().find(|machine| machine.id == planned.server) else {
             return Ok(());
         };
@@ -282,6 +303,14 @@ impl<'a> Simulation<'a> {
             Fault::Delay { latency_ms, for_ms } => {
                 others.for_each(|other| network.slow_down(own, other, latency_ms, now_ms + for_ms));
             }
+            Fault::LosePackets { .. } => others.for_each(|other| network.lose_packets(own, other, end_ms)),
+            Fault::Firewall { from, .. } => {
+                let clients =
+                    from.map_or(brokers, |id| vec![id]).into_iter().filter(|id| *id != planned.server);
+                clients.for_each(|id| network.filter(address(id), own, end_ms));
+            }
+            Fault::Starve { period_ms, .. } => machine.starvation = (period_ms, end_ms),
+            Fault::SlowSyncs { sync_ms, .. } => machine.host.slow_down_syncs(sync_ms, end_ms),
             Fault::ResetConnections => network.reset_connections(own),
             Fault::SlowDisk { commit_ms, for_ms } => machine.server.slow_disk(commit_ms, now_ms + for_ms),
             Fault::FullDisk { for_ms } => machine.server.fill_disk(now_ms + for_ms),
@@ -347,6 +376,10 @@ impl<'a> Simulation<'a> {
             let progress = simulation.history.progress();
             progress.is_complete_since(during_faults, writers) && progress.has_records == has_brokers
         })?;
+        let end_ms = self.plan.duration_ms;
+        self.wait_until("a demoted broker was not restored", end_ms + RESTORATION_MS, |simulation| {
+            !has_brokers || simulation.now_ms >= end_ms + REPORT_MS && simulation.demotions.is_empty()
+        })?;
         self.history.begin(Phase::Last);
         self.wait("the nodes did not converge, or a broker did not become ONLINE,", Self::is_settled)?;
         // Each reader may still have one earlier read in progress.
@@ -383,10 +416,19 @@ impl<'a> Simulation<'a> {
 
     /// Runs the cluster until `condition` holds, for at most [`RECOVERY_MS`].
     fn wait(&mut self, problem: &str, condition: impl Fn(&Self) -> bool) -> Result<(), Failure> {
-        let end_ms = self.now_ms + RECOVERY_MS;
+        self.wait_until(problem, self.now_ms + RECOVERY_MS, condition)
+    }
+
+    fn wait_until(
+        &mut self,
+        problem: &str,
+        end_ms: u64,
+        condition: impl Fn(&Self) -> bool,
+    ) -> Result<(), Failure> {
+        let limit_ms = end_ms.saturating_sub(self.now_ms);
         while !condition(self) {
             if self.now_ms >= end_ms {
-                let message = format!("{problem} within {RECOVERY_MS} ms");
+                let message = format!("{problem} within {limit_ms} ms");
                 return Err(self.failure(FailureKind::NotRecovered, message));
             }
             self.step()?;

@@ -26,7 +26,7 @@ pub(super) async fn post(
     proposer: Proposer,
     sender: SenderProof,
     PathParams(broker_id): PathParams<BrokerId>,
-    OptionalJsonBody(request): OptionalJsonBody<HeartbeatRequest>,
+    OptionalJsonBody(mut request): OptionalJsonBody<HeartbeatRequest>,
 ) -> ApiResult<Json<HeartbeatResponse>> {
     let (known, version) = api.consensus.read(|state| {
         let known = state.broker(broker_id);
@@ -47,6 +47,9 @@ pub(super) async fn post(
     if is_from_broker {
         let has = request.as_ref().and_then(|request| request.metadata_version);
         api.controller.record_heartbeat(term, (broker_id, broker_epoch), has, version);
+        if let Some(report) = request.as_mut().and_then(|request| request.health.take()) {
+            api.controller.record_health((broker_id, broker_epoch), report);
+        }
     } else if want_shutdown {
         sender.require_broker(&api, broker_id)?;
     }

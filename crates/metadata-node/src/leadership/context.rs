@@ -1,12 +1,18 @@
 //! [`LeaderContext`]: the state that the REST handlers and the tasks of the controller share.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
 
 use common::Broker;
 use http_api::{Livez, routes};
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, PeerWatch, PeerWatchOptions};
-use metadata_core::{Command, Proposal};
-use runtime::clock;
+use metadata_core::{Command, Proposal, health::HealthJudge};
+use runtime::{
+    clock::{self, MonotonicClock},
+    lock::abort_if_poisoned,
+};
 use settings::services_json::{BrokerEntry, BrokerTimings};
 
 use super::{
@@ -39,6 +45,9 @@ pub(super) struct LeaderContext {
     pub(super) http: HttpClient,
     pub(super) peers: PeerWatch,
     pub(super) config: ControllerConfig,
+    /// The clock of the judge. It keeps its reports between terms, until they are too old.
+    pub(super) clock: MonotonicClock,
+    health: Mutex<HealthJudge>,
 }
 
 impl LeaderContext {
@@ -54,8 +63,15 @@ impl LeaderContext {
             metrics,
             http: HttpClient::new(http_options),
             peers: PeerWatch::new(PeerWatchOptions::default()),
+            clock: MonotonicClock::start(),
+            health: Mutex::new(HealthJudge::new(clock::as_ms(config.timings.session_timeout))),
             config,
         }
+    }
+
+    /// Lock order: the applied state first, then the judge.
+    pub(super) fn health(&self) -> MutexGuard<'_, HealthJudge> {
+        abort_if_poisoned(self.health.lock())
     }
 
     /// Probes the address of `broker` to check whether the registered process is still running.

@@ -8,7 +8,7 @@ use std::{
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, MetadataVersion, Term};
 use http_api::RegisterBrokerRequest;
-use metadata_core::State;
+use metadata_core::{State, health::HealthReport};
 use runtime::{StopSignal, TaskKind, Tasks};
 use tokio::{
     sync::{mpsc, watch},
@@ -77,6 +77,16 @@ impl Controller {
         self.context.sessions.record_heartbeat(broker, epoch, metadata_version, newest);
         self.context.metrics.controller.heartbeats.inc();
         self.heartbeats.send_replace(());
+    }
+
+    /// Records the measurements in a heartbeat.
+    pub(crate) fn record_health(&self, registration: (BrokerId, BrokerEpoch), report: HealthReport) {
+        let mut judge = self.context.health();
+        judge.record(self.context.clock.now_ms(), registration, report);
+        if judge.has_suspects() {
+            // If the queue is full, the next heartbeat repeats the request.
+            let _ = self.requests.try_send(LeaderRequest::JudgeHealth);
+        }
     }
 
     /// Returns a receiver that is notified of each recorded heartbeat.

@@ -57,7 +57,7 @@ impl LeaderReturn {
                         event = "leaders.held_back",
                         broker = %preferred,
                         url = %broker.url(),
-                        "the broker has not responded at its address, so leadership does not return to it"
+                        "the broker is slow or has not responded at all its addresses, so leadership does not return to it"
                     );
                 }
                 continue;
@@ -110,6 +110,7 @@ mod tests {
             directory_id: None,
             directory_stamp: None,
             disk_lost_at: None,
+            demotion: None,
             public_key: None,
             host: host.to_owned(),
             port: 8081,

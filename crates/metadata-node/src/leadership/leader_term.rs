@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -10,9 +11,13 @@ use std::{
 use common::{
     Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, Endpoint, Listener, MetadataVersion, Term,
 };
-use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use futures_util::{
+    StreamExt,
+    future::{BoxFuture, select},
+    stream::FuturesUnordered,
+};
 use metadata_core::{Command, Event, State, command::FEATURE_LEVEL_MAX};
-use runtime::clock;
+use runtime::{WarningLimit, clock};
 use settings::services_json::{BrokerEntry, ListenerEntry};
 use tokio::{
     sync::mpsc,
@@ -23,6 +28,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     context::LeaderContext,
     leader_return::LeaderReturn,
+    listener_watch,
     process_watch::{self, SeenAlive},
     push::MetadataPushes,
     topic_expiry::TopicExpiry,
@@ -34,6 +40,12 @@ const REFRESH_PAUSE: Duration = Duration::from_millis(20);
 
 /// The pause before retrying a proposal whose outcome is unknown.
 const PROPOSE_PAUSE: Duration = Duration::from_millis(100);
+
+/// The interval between two judgements of the brokers' health, unless a report is suspicious.
+const JUDGEMENT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The time that a restored broker gets to join the ISRs before the next leader rebalance.
+const REJOIN_TIME: Duration = Duration::from_secs(3);
 
 /// The interval between scans for deleted topics that can no longer be restored.
 const PURGE_INTERVAL: Duration = Duration::from_secs(30);
@@ -51,6 +63,8 @@ pub(super) enum LeaderRequest {
     Unfence(BrokerId, BrokerEpoch),
     /// Check the process of a broker that was reported as dead.
     CheckProcess(BrokerId, BrokerEpoch),
+    /// Compare the reports of the brokers now.
+    JudgeHealth,
 }
 
 /// The work of the controller during one term.
@@ -75,6 +89,9 @@ pub(super) struct LeaderTerm {
     /// are disabled.
     next_rebalance: Option<Instant>,
     leader_return: LeaderReturn,
+    /// `None` while a demotion or a restoration is being proposed.
+    next_judgement: Option<Instant>,
+    overload_warnings: WarningLimit,
     /// The time of the next scan for deleted topics that can no longer be restored.
     next_purge: Instant,
     topic_expiry: TopicExpiry,
@@ -98,6 +115,7 @@ enum ProposalResult {
     Fenced { done: bool },
     Unfenced { registration: Registration },
     Rebalanced,
+    DemotionSet { is_restored: bool },
     FeatureLevelRaised { done: bool },
     BrokersAdded { done: bool },
     TopicsPurged,
@@ -123,6 +141,8 @@ impl LeaderTerm {
             proposals: FuturesUnordered::new(),
             pushes: MetadataPushes::new(controller, hint.term),
             confirmed: false,
+            next_judgement: Some(Instant::now()),
+            overload_warnings: WarningLimit::default(),
             next_purge: Instant::now(),
             topic_expiry: TopicExpiry::default(),
             needs_refresh: true,
@@ -135,7 +155,7 @@ impl LeaderTerm {
     pub(super) async fn run(mut self, requests: &mut mpsc::Receiver<LeaderRequest>) {
         let mut versions = self.context.consensus.watch_version();
         let confirmation = confirm(Arc::clone(&self.context), self.term);
-        let mut confirmation = std::pin::pin!(confirmation);
+        let mut confirmation = pin!(confirmation);
         if self.context.consensus.has_formed_cluster() {
             self.raise_feature_level();
         }
@@ -179,6 +199,9 @@ impl LeaderTerm {
             self.refresh();
         }
         self.fence();
+        if self.next_judgement.is_some_and(|at| at <= now) {
+            self.judge_health(now);
+        }
         if self.next_rebalance.is_some_and(|at| at <= now) {
             self.rebalance_leaders(now);
         }
@@ -190,10 +213,17 @@ impl LeaderTerm {
         let next_deadline = self.context.sessions.next_deadline();
         // Wake up early enough to detect that this node was paused.
         let idle = now + session_timeout / 4;
-        [next_push, next_refresh, next_deadline, self.next_rebalance, Some(self.next_purge)]
-            .into_iter()
-            .flatten()
-            .fold(idle, Instant::min)
+        [
+            next_push,
+            next_refresh,
+            next_deadline,
+            self.next_rebalance,
+            self.next_judgement,
+            Some(self.next_purge),
+        ]
+        .into_iter()
+        .flatten()
+        .fold(idle, Instant::min)
     }
 
     /// Compares the applied metadata with the sessions and the watched brokers: fences brokers with
@@ -243,7 +273,9 @@ impl LeaderTerm {
         let context = Arc::clone(&self.context);
         self.process_checks.push(Box::pin(async move {
             let gone = process_watch::wait_until_gone(&context, &broker, &seen_alive);
-            let proof = cancelled.run_until_cancelled_owned(gone).await?;
+            let listeners = listener_watch::run(&context, &broker);
+            let both = async { select(pin!(gone), pin!(listeners)).await.factor_first().0 };
+            let proof = cancelled.run_until_cancelled_owned(both).await?;
             Some(((broker.broker_id, broker.broker_epoch), proof))
         }));
     }
@@ -259,7 +291,7 @@ impl LeaderTerm {
             if status == Some(common::BrokerStatus::Draining) {
                 tracing::info!(event = "broker.gone", %broker, %epoch, %proof, "the broker has shut down");
             } else {
-                tracing::warn!(event = "broker.gone", %broker, %epoch, %proof, "the broker's process has ended");
+                tracing::warn!(event = "broker.gone", %broker, %epoch, %proof, "the broker's process has ended, or a firewall rejects its port");
             }
         }
     }
@@ -281,6 +313,37 @@ impl LeaderTerm {
         }));
     }
 
+    /// Demotes or restores a broker if its reports call for that.
+    fn judge_health(&mut self, now: Instant) {
+        let context = Arc::clone(&self.context);
+        let judgement = context.consensus.read(|state| context.health().judge(context.clock.now_ms(), state));
+        if judgement.is_overloaded && self.overload_warnings.try_acquire() {
+            tracing::warn!(
+                event = "brokers.overloaded",
+                "most brokers have slow disks or too little CPU time, so none is demoted"
+            );
+        }
+        self.next_judgement = judgement.command.is_none().then_some(now + JUDGEMENT_INTERVAL);
+        let Some(ref command @ Command::SetDemotion { broker_id: broker, ref demotion, .. }) =
+            judgement.command
+        else {
+            return;
+        };
+        match demotion {
+            Some(it) => {
+                tracing::warn!(event = "broker.demoted", %broker, report_only = it.report_only, "{}", it.evidence)
+            }
+            None => tracing::info!(event = "broker.restored", %broker, "the demotion of the broker ends"),
+        }
+        let (command, is_restored) = (command.clone(), demotion.is_none());
+        self.proposals.push(Box::pin(async move {
+            if !context.propose(command).await {
+                sleep(PROPOSE_PAUSE).await;
+            }
+            ProposalResult::DemotionSet { is_restored }
+        }));
+    }
+
     /// Moves leadership back to preferred leaders that are reachable and in sync again. Otherwise a
     /// broker would stay idle after a restart.
     fn rebalance_leaders(&mut self, now: Instant) {
@@ -289,6 +352,7 @@ impl LeaderTerm {
         let was_reached = |broker: &Broker| {
             let watched = self.watched.get(&broker.broker_id);
             watched.is_some_and(|it| it.epoch == broker.broker_epoch && it.seen_alive.get())
+                && self.context.health().may_lead(self.context.clock.now_ms(), broker)
         };
         let partitions = self.leader_return.find_due(&state, was_reached, now);
         if partitions.is_empty() {
@@ -396,6 +460,13 @@ impl LeaderTerm {
                 self.unfencing.remove(&registration);
             }
             ProposalResult::Rebalanced => self.schedule_rebalance(),
+            ProposalResult::DemotionSet { is_restored } => {
+                let now = Instant::now();
+                self.next_judgement = Some(now);
+                if let Some(next) = self.next_rebalance.as_mut().filter(|_| is_restored) {
+                    *next = (*next).min(now + REJOIN_TIME);
+                }
+            }
         }
     }
 
@@ -421,6 +492,7 @@ impl LeaderTerm {
                     }));
                 }
             }
+            LeaderRequest::JudgeHealth => self.next_judgement = self.next_judgement.map(|_| Instant::now()),
             LeaderRequest::CheckProcess(id, epoch) => {
                 let broker = context.consensus.read(|state| state.broker(id).cloned());
                 let broker = broker.filter(|broker| broker.broker_epoch == epoch);

@@ -8,6 +8,7 @@
 //! | `leader_return` | decides when a preferred leader may lead again |
 //! | `sessions` | the sessions and the last heartbeats of the brokers |
 //! | `process_watch` | detects that a broker's process has ended |
+//! | `listener_watch` | tries the advertised addresses of a broker |
 //! | `probe` | asks a broker's address which process runs there |
 //! | `push` | the pushes CONTROLLER_CHANGED and METADATA_CHANGED |
 //! | `supported_levels` | finds processes that do not support a feature level |
@@ -27,6 +28,7 @@ mod context;
 mod controller;
 mod leader_return;
 mod leader_term;
+mod listener_watch;
 mod probe;
 mod process_watch;
 mod push;

@@ -63,6 +63,7 @@ mod tests {
             directory_id: None,
             directory_stamp: None,
             disk_lost_at: None,
+            demotion: None,
             public_key: None,
             host: "127.0.0.1".to_owned(),
             port,

@@ -1,6 +1,6 @@
 //! Runs a metadata node on a simulated host, with a database in memory. The crate `sim` uses it.
 
-use common::{BrokerId, BrokerStatus, NodeId};
+use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, NodeId};
 use futures_util::future::BoxFuture;
 use runtime::{StartError, Tasks};
 use settings::services_json::ClusterConfig;
@@ -24,7 +24,7 @@ pub struct SimulatedNode {
 }
 
 /// The state of a running node.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeState {
     /// The highest term that the node knows.
     pub term: u64,
@@ -36,6 +36,10 @@ pub struct NodeState {
     pub digest: u64,
     /// The brokers that are ONLINE in the applied metadata.
     pub online_brokers: Vec<BrokerId>,
+    /// All registrations in the applied metadata.
+    pub registrations: Vec<(BrokerId, BrokerEpoch)>,
+    /// The registrations that are demoted in the applied metadata.
+    pub demoted: Vec<(BrokerId, BrokerEpoch)>,
     /// The number of partitions with replicas outside the ISR in the applied metadata.
     pub under_replicated: usize,
 }
@@ -51,10 +55,24 @@ impl NodeProbe {
             let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
             online.map(|broker| broker.broker_id).collect()
         });
+        let (registrations, demoted) = self.0.read(|state| {
+            let id = |broker: &Broker| (broker.broker_id, broker.broker_epoch);
+            let demoted = state.brokers().filter(|broker| broker.demotion.is_some());
+            (state.brokers().map(id).collect(), demoted.map(id).collect())
+        });
         let under_replicated = self.0.read(|state| state.under_replicated_partitions());
         let term = hint.term.0;
         let is_leader = hint.is_self;
-        NodeState { term, is_leader, applied, digest, online_brokers, under_replicated }
+        NodeState {
+            term,
+            is_leader,
+            applied,
+            digest,
+            online_brokers,
+            registrations,
+            demoted,
+            under_replicated,
+        }
     }
 }
 

@@ -48,6 +48,7 @@ impl Consensus {
             node_id: self.node_id(),
             proof_digest: self.inner.identity.proof_digest_for(header.from.node()),
             is_writable: self.inner.store.is_working(),
+            commit_us: self.inner.store.gauges().commit_us(),
             members: metrics
                 .membership_config
                 .membership()

@@ -6,23 +6,34 @@
 //!
 //! Nothing is lost: the store retries its transaction until it succeeds, and acknowledges nothing
 //! before that.
+//!
+//! A leader also transfers leadership if its database works, but is far slower than the others.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use common::{CollectTree, NodeId, Term};
 use runtime::StopSignal;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{
     LeaderAddress, LeaderHint, RpcRefusal,
     consensus::{Consensus, ConsensusInner},
-    wire::WireVote,
+    wire::{NodeCard, WireVote},
 };
 
 /// How often a leader without a database looks for a successor.
 const RETRY: Duration = Duration::from_secs(1);
 /// The timeout for asking the other voters whether they can write.
 const CARD_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A database is slow if its commits take longer than the floor, and this many times as long as on
+/// most other voters, in this many consecutive checks. A single delay does not last that long.
+const COMMIT_FLOOR_US: u64 = 25_000;
+const SLOWER_BY: u64 = 4;
+const SLOW_CHECKS: u32 = 4;
+
+/// The pause after a transfer because of slow commits, in case leading has caused them.
+const TRANSFER_PAUSE: Duration = Duration::from_secs(300);
 
 /// Follows the state of the session, until the node stops.
 pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
@@ -38,7 +49,7 @@ pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
             let changed = if is_working {
                 session.changed().await
             } else {
-                consensus.step_down().await;
+                consensus.step_down(|_| true, "accepts no writes").await;
                 timeout(RETRY, session.changed()).await.unwrap_or(Ok(()))
             };
             if changed.is_err() {
@@ -46,7 +57,13 @@ pub(super) async fn run(consensus: Consensus, stop: StopSignal) {
             }
         }
     };
-    stop.or(follow).await;
+    stop.or(async {
+        tokio::select! {
+            () = follow => {}
+            () = consensus.avoid_slow_database() => {}
+        }
+    })
+    .await;
     // If the store has failed, the channel closes before the node stops.
     stop.requested().await;
 }
@@ -98,14 +115,40 @@ impl Consensus {
         self.inner.store.problem().filter(|_| !self.leader().is_self)
     }
 
-    /// If this node leads, transfers leadership to the most up-to-date voter that can write.
-    async fn step_down(&self) {
+    async fn avoid_slow_database(&self) {
+        let mut slow_checks = 0;
+        loop {
+            sleep(RETRY).await;
+            let own_us = self.inner.store.gauges().commit_us();
+            let Some(own_us) = own_us.filter(|us| *us >= COMMIT_FLOOR_US && self.leader().is_self) else {
+                slow_checks = 0;
+                continue;
+            };
+            let is_fast = |card: &NodeCard| card.commit_us.is_some_and(|us| us <= own_us / SLOWER_BY);
+            let cards = self.inner.fetch_cards(CARD_TIMEOUT).await;
+            let is_slow = 2 * cards.iter().filter(|card| is_fast(card)).count() > cards.len();
+            slow_checks = if is_slow { slow_checks + 1 } else { 0 };
+            if slow_checks >= SLOW_CHECKS {
+                self.step_down(is_fast, &format!("needs {} ms for a commit", own_us / 1_000)).await;
+                if !self.leader().is_self {
+                    sleep(TRANSFER_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// If this node leads, transfers leadership to the most up-to-date of the `suitable` voters
+    /// that can write. `fault` describes the database of this node.
+    async fn step_down(&self, suitable: impl Fn(&NodeCard) -> bool, fault: &str) {
         if !self.leader().is_self {
             return;
         }
         let cards = self.inner.fetch_cards(CARD_TIMEOUT).await;
-        let writable: BTreeSet<NodeId> =
-            cards.into_iter().filter(|card| card.is_writable).map(|card| card.node_id).collect_tree();
+        let writable: BTreeSet<NodeId> = cards
+            .into_iter()
+            .filter(|card| card.is_writable && suitable(card))
+            .map(|card| card.node_id)
+            .collect_tree();
         let status = self.status();
         let successor = status
             .members
@@ -117,10 +160,10 @@ impl Consensus {
             Ok(_) => tracing::info!(
                 event = "raft.stepped_down",
                 to = %successor.node_id,
-                "transferred leadership, because the database accepts no writes"
+                "transferred leadership, because the database {fault}"
             ),
             Err(error) => {
-                tracing::warn!(event = "raft.not_stepped_down", %error, "leadership was not transferred")
+                tracing::warn!(event = "raft.not_stepped_down", %error, "the transfer of leadership was not confirmed")
             }
         }
     }

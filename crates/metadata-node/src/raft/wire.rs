@@ -311,6 +311,9 @@ pub(crate) struct NodeCard {
     /// Whether the database accepts writes.
     #[serde(default = "yes")]
     pub(crate) is_writable: bool,
+    /// The usual duration of its recent commits, in microseconds.
+    #[serde(default)]
+    pub(crate) commit_us: Option<u64>,
     /// The addresses of the members that this node knows.
     #[serde(default)]
     pub(crate) members: BTreeMap<NodeId, String>,

@@ -173,6 +173,7 @@ impl Store {
                 previous_duration: Duration::ZERO,
             },
             observer,
+            gauges: Arc::clone(&gauges),
             durable: proven,
             probe_interval: config.probe_interval,
             next_probe: Instant::now() + config.probe_interval,

@@ -1,9 +1,15 @@
 //! The metrics of the writer.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
+
+use runtime::{RecentSamples, lock::abort_if_poisoned};
+use tokio::time::Instant;
 
 /// Receives the writer's measurements after each commit. The module that exposes metrics implements
 /// it.
@@ -25,9 +31,30 @@ impl StoreObserver for () {
 pub struct StoreGauges {
     pub(super) queued: AtomicU64,
     pub(super) projected_index: AtomicU64,
+    /// The time of the first commit, and the durations of the recent ones, including probes.
+    commits: Mutex<Option<(Instant, RecentSamples)>>,
+    last_commit_us: AtomicU64,
 }
 
 impl StoreGauges {
+    pub(super) fn record_commit(&self, began: Instant) {
+        let mut commits = abort_if_poisoned(self.commits.lock());
+        let (first, times) = commits.get_or_insert_with(|| (began, RecentSamples::default()));
+        times.add_duration(first.elapsed(), began.elapsed());
+        self.last_commit_us
+            .store(u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// The mean duration of the recent commits without the longest one, in microseconds. If they
+    /// are too slow to be several, that of the last one.
+    pub fn commit_us(&self) -> Option<u64> {
+        let (first, times) = (*abort_if_poisoned(self.commits.lock()))?;
+        times
+            .summary(first.elapsed())
+            .trimmed_mean()
+            .or_else(|| Some(self.last_commit_us.load(Ordering::Relaxed)))
+    }
+
     /// The number of operations in the writer's queue.
     pub fn queue_length(&self) -> u64 {
         self.queued.load(Ordering::Relaxed)

@@ -210,6 +210,7 @@ impl PendingProjection {
             // These events have no dedicated tables. They appear only in `metadata_events` and in
             // the REST API.
             Event::BrokerConfigsChanged { .. }
+            | Event::BrokerDemotionChanged { .. }
             | Event::GroupConfigsChanged { .. }
             | Event::AclsChanged { .. }
             | Event::UserChanged { .. }
@@ -359,6 +360,7 @@ fn kind_and_subject(event: &Event) -> (&'static str, String) {
             ("BROKER_REGISTERED", broker(&registered.broker_id))
         }
         Event::BrokerStatusChanged { broker_id, .. } => ("BROKER_STATUS_CHANGED", broker(broker_id)),
+        Event::BrokerDemotionChanged { broker_id, .. } => ("BROKER_DEMOTION_CHANGED", broker(broker_id)),
         Event::BrokerConfigsChanged { broker_id: Some(broker_id), .. } => {
             ("BROKER_CONFIGS_CHANGED", broker(broker_id))
         }

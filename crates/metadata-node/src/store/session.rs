@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use super::{
-    Backend, StoreError, StoreObserver,
+    Backend, StoreError, StoreGauges, StoreObserver,
     database::{Database, DatabaseError, DurableState, Reader, Step, WriterActivity},
 };
 
@@ -111,6 +111,7 @@ pub(super) struct Session<D> {
     pub(super) database: D,
     pub(super) watchdog: Watchdog,
     pub(super) observer: Arc<dyn StoreObserver>,
+    pub(super) gauges: Arc<StoreGauges>,
     /// The state after the last proven commit.
     pub(super) durable: watch::Sender<DurableState>,
     pub(super) probe_interval: Duration,
@@ -146,6 +147,7 @@ impl<D: Database> Session<D> {
             let error = match self.watchdog.guard(attempt, is_bulk, failures).await {
                 Ok(rows) => {
                     self.watchdog.previous_duration = began.elapsed();
+                    self.gauges.record_commit(began);
                     if is_probe {
                         self.next_probe = Instant::now() + self.probe_interval;
                     }

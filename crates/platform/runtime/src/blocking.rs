@@ -179,6 +179,11 @@ pub fn has_threads() -> bool {
     !simulation::is_active()
 }
 
+/// Pauses blocking work. This blocks its thread, and yields only in a simulation.
+pub async fn pause(time: std::time::Duration) {
+    if has_threads() { std::thread::sleep(time) } else { tokio::time::sleep(time).await }
+}
+
 /// Waits for the result of blocking work.
 ///
 /// Process shutdown cancels work that has not started. This future then never completes, and the

@@ -26,6 +26,7 @@
 //! | [`lock`] | end the process instead of using state that a panic left inconsistent |
 //! | [`clock`] | wall clock and monotonic clock in milliseconds |
 //! | [`RunningClock`] | a clock for sessions, which does not count pauses of the process |
+//! | [`RecentSamples`] | statistics of the last few seconds |
 //! | [`worst_cases`] | select the items that metrics report when there are too many |
 //! | [`open_files`] | raise and divide the limit of open files |
 //! | [`termination_log`] | report fatal errors to Kubernetes |
@@ -46,6 +47,7 @@ pub mod metrics;
 pub mod open_files;
 pub mod parent;
 pub mod recent_logs;
+mod recent_samples;
 mod running_clock;
 pub mod security;
 pub mod services_json;
@@ -61,6 +63,7 @@ pub mod worst_cases;
 
 pub use accept::accept_connections;
 pub use local_files::{atomic_file, private_directory};
+pub use recent_samples::{RecentSamples, SampleSummary};
 pub use running_clock::RunningClock;
 pub use shutdown::{Shutdown, ShutdownReason};
 pub use start_error::StartError;

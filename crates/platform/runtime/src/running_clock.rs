@@ -7,10 +7,11 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use crate::clock;
+use crate::{RecentSamples, blocking, clock, cpu};
 
-/// The time between two ticks.
-const TICK: Duration = Duration::from_millis(100);
+/// The times between two ticks. They vary, because a CPU limit has a period of 100 ms, and a timer
+/// with the same period would never be late.
+const TICKS_MS: [u64; 5] = [100, 70, 130, 85, 115];
 
 /// The most that the clock advances between two ticks. A session lasts at least one second, so most
 /// of it survives a pause. On an overloaded machine the clock runs slow, but it never stops.
@@ -26,7 +27,7 @@ const HELD_UP: Duration = Duration::from_secs(2);
 /// [`Tasks::running_clock`](crate::Tasks::running_clock) returns the process's clock, which all
 /// clones share.
 #[derive(Debug, Clone)]
-pub struct RunningClock(Arc<Mutex<Tick>>);
+pub struct RunningClock(Arc<Mutex<Tick>>, Arc<Mutex<Scheduling>>);
 
 #[derive(Debug)]
 struct Tick {
@@ -35,9 +36,38 @@ struct Tick {
     time: Duration,
 }
 
+/// How the operating system has served this process. Times are relative to `started`.
+#[derive(Debug)]
+struct Scheduling {
+    started: Instant,
+    timer_delays: RecentSamples,
+    cpu_times: RecentSamples,
+}
+
+/// A clock that is never advanced, and stops soon.
+impl Default for RunningClock {
+    fn default() -> Self {
+        let started = Instant::now();
+        let (timer_delays, cpu_times) = Default::default();
+        let tick = Tick { at: started, time: Duration::ZERO };
+        Self(
+            Arc::new(Mutex::new(tick)),
+            Arc::new(Mutex::new(Scheduling { started, timer_delays, cpu_times })),
+        )
+    }
+}
+
 impl RunningClock {
-    pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(Tick { at: Instant::now(), time: Duration::ZERO })))
+    /// Returns the mean time by which the recent ticks were late, in microseconds.
+    pub fn timer_delay_us(&self) -> Option<u64> {
+        let scheduling = self.scheduling();
+        scheduling.timer_delays.summary(scheduling.started.elapsed()).mean()
+    }
+
+    /// Returns the CPU time that this process has recently used, in percent of one core.
+    pub fn cpu_percent(&self) -> u64 {
+        let scheduling = self.scheduling();
+        scheduling.cpu_times.rate(scheduling.started.elapsed()) / 10_000
     }
 
     /// Returns the current time. It never decreases.
@@ -64,9 +94,16 @@ impl RunningClock {
 
     /// Keeps the clock running. Never returns.
     pub(crate) async fn run(&self) {
-        loop {
-            sleep(TICK).await;
+        // The real CPU time must not influence a simulation.
+        let read_cpu_time = || if blocking::has_threads() { cpu::process_time() } else { Duration::ZERO };
+        let mut cpu_time = read_cpu_time();
+        for pause in TICKS_MS.into_iter().cycle().map(Duration::from_millis) {
+            sleep(pause).await;
             let elapsed = self.tick();
+            let before = std::mem::replace(&mut cpu_time, read_cpu_time());
+            let Scheduling { started, timer_delays, cpu_times } = &mut *self.scheduling();
+            timer_delays.add_duration(started.elapsed(), elapsed.saturating_sub(pause));
+            cpu_times.add_duration(started.elapsed(), cpu_time.saturating_sub(before));
             if elapsed > HELD_UP {
                 tracing::warn!(
                     event = "process.held_up",
@@ -84,6 +121,10 @@ impl RunningClock {
         let elapsed = at.duration_since(last.at);
         *last = Tick { at, time: last.time_at(at) };
         elapsed
+    }
+
+    fn scheduling(&self) -> MutexGuard<'_, Scheduling> {
+        self.1.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Tick> {
@@ -104,9 +145,11 @@ mod tests {
     use super::*;
     use crate::Tasks;
 
+    const TICK: Duration = Duration::from_millis(100);
+
     #[tokio::test(start_paused = true)]
     async fn pauses_hardly_count_and_slow_machines_make_progress() {
-        let clock = RunningClock::new();
+        let clock = RunningClock::default();
         advance(TICK).await;
         clock.tick();
         assert_eq!(clock.now(), TICK);

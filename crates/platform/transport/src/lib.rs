@@ -3,6 +3,7 @@
 //! | item | purpose |
 //! |---|---|
 //! | [`connect`], [`accept`] | open and accept connections with the settings of this process |
+//! | [`connect_within`] | limits the time for connecting, apart from name lookups |
 //! | [`Stream`] | a connection that is plain or encrypted |
 //! | [`Listener`], [`Socket`] | a port of this process, and its accepted connections |
 //! | [`Tls`] | the security mode and the certificates of a process |
@@ -13,6 +14,7 @@
 
 mod buffer_memory;
 mod certificates;
+mod connector;
 mod file_formats;
 mod handshake_slots;
 mod listener;
@@ -21,6 +23,7 @@ mod peer_certificate;
 mod process;
 mod session;
 pub mod simulation;
+mod statistics;
 mod stream;
 mod tls;
 mod trust;
@@ -30,6 +33,7 @@ mod x509;
 
 pub use buffer_memory::limit_buffer_memory;
 pub use certificates::{CA_FILE, CertificateError, CertificateExpiry};
+pub use connector::{IDLE_TIMEOUT, connect_within};
 pub use file_formats::certificates as parse_certificates;
 pub use listener::{Listener, ReservedPort, Socket};
 pub use login::{PasswordLogin, UnencryptedLogin, log_in_as, login_at, login_user};
@@ -38,6 +42,7 @@ pub use process::{
     accept, accept_on, client_url, connect, connect_plain, holder, install, installed, is_valid, may_be,
 };
 pub use session::TlsStream;
+pub use statistics::TcpStatistics;
 pub use stream::{ReadHalf, Stream, WriteHalf};
 pub use tls::{AcceptError, AcceptedConnections, Tls};
 pub use web::{WebConnector, system_authorities};

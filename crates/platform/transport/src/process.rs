@@ -15,11 +15,12 @@ use common::{CertificateHolder, CertificateName, ClusterMember, ListenerName};
 use settings::services_json::SecurityMode;
 
 use crate::{
+    connector::open,
     listener::Socket,
     peer_certificate::PeerCertificate,
     simulation,
     stream::Stream,
-    tls::{AcceptError, Tls, open},
+    tls::{AcceptError, Tls},
 };
 
 static PROCESS: OnceLock<Arc<Tls>> = OnceLock::new();

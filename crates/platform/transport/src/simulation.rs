@@ -19,6 +19,8 @@ use std::{
 use bytes::BufMut;
 use tokio::io::ReadBuf;
 
+use crate::TcpStatistics;
+
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn SimulatedHost>>> = const { RefCell::new(None) };
     /// Reused, because most reads are much shorter than it.
@@ -44,6 +46,11 @@ pub trait SimulatedHost: fmt::Debug + Send + Sync {
 
     /// The wall clock in Unix milliseconds.
     fn unix_ms(&self) -> u64;
+
+    /// The time that a sync of a broker's disk takes at present.
+    fn sync_time(&self) -> Duration {
+        Duration::from_millis(1)
+    }
 }
 
 /// A port on which a process accepts connections. Dropping it closes the port.
@@ -81,6 +88,10 @@ pub trait SimulatedSocket: fmt::Debug + Send + Sync {
 
     /// Makes the connection fail once the peer has been unreachable for `timeout`.
     fn set_keepalive(&self, timeout: Duration);
+
+    fn statistics(&self) -> Option<TcpStatistics> {
+        None
+    }
 
     /// The address of the other end.
     fn peer_address(&self) -> SocketAddr;

@@ -27,6 +27,7 @@ use tokio::{
 
 use crate::{
     certificates::{CA_FILE, CertificateError, CertificateExpiry, CertificateFiles, Credentials},
+    connector::open,
     handshake_slots::HandshakeSlots,
     peer_certificate::{CurrentCredentials, PeerCertificate},
     session::TlsStream,
@@ -415,13 +416,6 @@ fn read_files(
 ) -> Result<CertificateFiles, CertificateError> {
     let files = CertificateFiles::read(directory, name, listeners)?;
     Ok(if is_anonymous { files.without_user() } else { files })
-}
-
-/// Opens a TCP connection with `TCP_NODELAY`.
-pub(crate) async fn open(host: &str, port: u16) -> io::Result<TcpStream> {
-    let socket = TcpStream::connect((host, port)).await?;
-    socket.set_nodelay(true)?;
-    Ok(socket)
 }
 
 /// Whether the handshake failed because the peer does not speak TLS. Such a peer closes the

@@ -10,10 +10,10 @@ use tokio::sync::Semaphore;
 
 use crate::{
     certificates::CertificateError,
+    connector::open,
     file_formats::{self, OwnCertificate},
     session::TlsStream,
     stream::Stream,
-    tls::open,
     trust::Authorities,
 };
 

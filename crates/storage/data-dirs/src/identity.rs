@@ -81,8 +81,12 @@ pub fn check_disk(dir: &Path, writes: bool) -> Result<(), DataDirError> {
         return Err(DataDirError::Io { path: dir.join(IDENTITY), action: "read it", source });
     }
     if writes {
-        files::write(dir, CHECK_FILE, "")?;
-        fs::remove_file(dir.join(CHECK_FILE)).map_err(DataDirError::io(dir, "remove a file"))?;
+        // Overwriting one byte costs no more than a sync of the journal.
+        let path = dir.join(CHECK_FILE);
+        let file = fs::File::options().write(true).create(true).truncate(false).open(&path);
+        let written =
+            file.and_then(|mut file| io::Write::write_all(&mut file, b"\n").and_then(|()| file.sync_data()));
+        written.map_err(DataDirError::io(&path, "write it"))?;
     }
     Ok(())
 }
@@ -124,7 +128,6 @@ mod tests {
         let path = dir.path().join("data");
         drop(DataDirs::open(&path, &[], &cluster("c"), BrokerId(101)).unwrap());
         check_disk(&path, true).unwrap();
-        assert!(!path.join(CHECK_FILE).exists());
         // An unmounted disk leaves an empty directory.
         fs::remove_dir_all(&path).unwrap();
         fs::create_dir(&path).unwrap();

@@ -16,8 +16,9 @@ import { settingsTable } from './settings.js';
 /** The number of brokers with a trend. Each one needs a request. */
 const TRENDS_MAX = 30;
 
-/** @param {{status: string, isSilent: boolean}} broker */
-const statusOf = ({ status, isSilent }) => (isSilent ? 'no response' : status);
+/** @param {{status: string, isSilent: boolean, isDemoted: boolean}} broker */
+const statusOf = ({ status, isSilent, isDemoted }) =>
+  isSilent ? 'no response' : isDemoted && status === 'ONLINE' ? 'demoted' : status;
 
 /** The problems of one broker, or of all. @param {string} [id] */
 const problemsOf = id =>
@@ -80,7 +81,7 @@ export function brokersPage() {
                   </td>
                   <td>
                     <span class="say"
-                      >${mark(it.status !== 'ONLINE' ? 'bad' : it.isSilent ? 'warn' : 'ok')}${statusOf(it)}</span
+                      >${mark(it.status !== 'ONLINE' ? 'bad' : it.isSilent || it.isDemoted ? 'warn' : 'ok')}${statusOf(it)}</span
                     >
                   </td>
                   <td class="num">${short(it.recordsIn)}</td>

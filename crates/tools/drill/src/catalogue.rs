@@ -5,7 +5,9 @@ use local_cluster::ClusterSpec;
 use crate::{
     cluster::BlockedTraffic,
     definition::Drill,
-    drills::{brokers, controller, network, partition_leaders, quorum, random_kills, rolling_restart},
+    drills::{
+        brokers, controller, network, partition_leaders, quorum, random_kills, rolling_restart, slow_disk,
+    },
     records::workload::RecordLoad,
 };
 
@@ -95,6 +97,14 @@ pub fn catalogue() -> Vec<Drill> {
         )
         .records(RecordLoad::LIGHT)
         .temporary_cluster(with_fault_proxies),
+        Drill::new(
+            "slow-disk",
+            "Add 200 ms to each sync of a broker; writes must become fast again without it \
+             (temporary clusters only)",
+            |run, _| Box::pin(slow_disk::slow_down(run)),
+        )
+        .records(RecordLoad::LIGHT)
+        .temporary_cluster(slow_disk::prepare),
         Drill::new(
             "kill-all-brokers",
             "Kill all brokers at once and restart them; all acknowledged records must be on disk",

@@ -394,6 +394,18 @@ impl DrillCluster {
         }
     }
 
+    /// Returns the file that delays each sync of a broker by its content, in milliseconds.
+    pub(crate) fn sync_delay_file(&self, broker: BrokerId) -> Result<PathBuf, DrillError> {
+        match self {
+            Self::Temporary { cluster, .. } => {
+                Ok(local_cluster::sync_delay_file(cluster.directory(), &broker_name(broker)))
+            }
+            Self::Running { .. } => {
+                Err(DrillError::usage("this drill slows down a disk: run it with --ephemeral"))
+            }
+        }
+    }
+
     /// Skews the wall clock of a process; see [`LocalCluster::set_clock`].
     pub fn set_clock(&self, name: &str, difference: &str) -> Result<(), DrillError> {
         match self {

@@ -169,6 +169,12 @@ impl LocalCluster {
                 process.set_variable(name, value);
             }
         }
+        let brokers =
+            cluster.processes.iter_mut().filter(|it| spec.slow_disks && it.member().role == Role::Broker);
+        for process in brokers {
+            let file = sync_delay_file(&cluster.launch.directory, process.name());
+            process.set_variable("DMQ_DRILL_SYNC_DELAY_FILE", file);
+        }
         if skewed_clocks {
             cluster.add_clocks()?;
         }
@@ -482,6 +488,12 @@ fn write_services_file(launch: &LaunchOptions) -> Result<(), WriteError> {
     let has_secret = nodes.iter().any(|node| node.database.to_string() != node.database.expose());
     let mode = if has_secret { 0o600 } else { 0o644 };
     atomic_file::replace(&launch.services_file, launch.config.to_json().as_bytes(), mode)
+}
+
+/// Returns the file whose content delays each sync of a broker, in milliseconds. See
+/// [`ClusterSpec::slow_disks`].
+pub fn sync_delay_file(directory: &Path, process: &str) -> PathBuf {
+    directory.join(format!("{process}.sync-delay"))
 }
 
 fn io_error(what: &str, source: io::Error) -> ClusterError {

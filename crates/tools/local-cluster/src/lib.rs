@@ -43,7 +43,7 @@ pub mod supervisor;
 pub mod wait;
 
 pub use certificates::create_certificates;
-pub use cluster::{ClusterError, LocalCluster};
+pub use cluster::{ClusterError, LocalCluster, sync_delay_file};
 pub use control::{ClusterState, ControlClient, ControlError, ControlServer};
 pub use fault_proxy::{Fault, FaultProxy};
 pub use launch::LaunchOptions;

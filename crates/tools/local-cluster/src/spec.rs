@@ -40,6 +40,8 @@ pub struct ClusterSpec {
     /// Whether [`LocalCluster::set_clock`](crate::LocalCluster::set_clock) can change the wall
     /// clock of each process. Needs `libfaketime`.
     pub skewed_clocks: bool,
+    /// Whether each broker reads its [`sync_delay_file`](crate::sync_delay_file).
+    pub slow_disks: bool,
     /// Settings for all brokers, by their Kafka names, such as `num.partitions=4`.
     pub settings: Vec<String>,
     /// Whether connections are encrypted. The functions of this crate use plain connections unless
@@ -90,6 +92,7 @@ impl ClusterSpec {
             broker: None,
             fault_proxies: false,
             skewed_clocks: false,
+            slow_disks: false,
             settings: Vec::new(),
             security: SecurityMode::Off,
             authorization: AuthorizationMode::Off,

@@ -47,7 +47,7 @@
 {{- end -}}
 
 {{- $notAtStart := list
-  "auto.balance.enable" "clock.jump.pause.ms" "cordoned.log.dirs" "min.insync.replicas"
+  "auto.balance.enable" "broker.demotion" "clock.jump.pause.ms" "cordoned.log.dirs" "min.insync.replicas"
   "errors.deadletterqueue.auto.create.topics.enable" "errors.deadletterqueue.topic.name.prefix"
   "log.cleanup.paused" "log.deletion.retention.ms" "log.flush.policy" "log.remote.storage.enable"
   "unclean.leader.election.enable" -}}

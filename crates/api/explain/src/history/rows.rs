@@ -50,7 +50,9 @@ impl Change {
                 (Some(Effects::of(topic_name, &before, partitions)), None)
             }
             Some(Event::BrokerRegistered { broker }) => (None, Some(broker.broker_id)),
-            Some(Event::BrokerStatusChanged { broker_id, .. }) => (None, Some(*broker_id)),
+            Some(
+                Event::BrokerStatusChanged { broker_id, .. } | Event::BrokerDemotionChanged { broker_id, .. },
+            ) => (None, Some(*broker_id)),
             _ => (None, None),
         };
         let name = entry.subject.strip_prefix("topic:").or_else(|| entry.subject.strip_prefix("group:"));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use common::{Broker, BrokerStatus, Partition, Topic};
+use common::{Broker, BrokerId, BrokerStatus, Demotion, Partition, Topic};
 use http_api::HistoryEntry;
 use metadata_core::Event;
 use serde::de::DeserializeOwned;
@@ -87,6 +87,9 @@ fn describe_event(entry: &HistoryEntry, event: &Event) -> Sentence {
             };
             linked(Sentence { state, ..Sentence::new(format!("Broker {broker_id} is {status}")) })
         }
+        Event::BrokerDemotionChanged { broker_id, demotion, .. } => {
+            linked(demotion_changed(*broker_id, demotion.as_ref()))
+        }
         Event::BrokerConfigsChanged { broker_id: Some(id), .. } => settings(&format!("broker {id}")),
         Event::BrokerConfigsChanged { broker_id: None, .. } => settings(&"all brokers"),
         Event::GroupConfigsChanged { group_id, .. } => settings(&format!("group {group_id}")),
@@ -118,6 +121,14 @@ fn topic_created(topic: &Topic, is_restored: bool) -> Sentence {
         is_routine: topic.topic_name.is_internal(),
         ..Sentence::new(format!("Topic {} {verb}", topic.topic_name))
     }
+}
+
+fn demotion_changed(id: BrokerId, demotion: Option<&Demotion>) -> Sentence {
+    let Some(Demotion { evidence, report_only, .. }) = demotion else {
+        return Sentence { state: Health::Ok, ..Sentence::new(format!("Broker {id} is no longer demoted")) };
+    };
+    let verb = if *report_only { "would be demoted" } else { "demoted" };
+    Sentence { state: Health::Warn, ..Sentence::new(format!("Broker {id} {verb}: {evidence}")) }
 }
 
 fn broker_registered(broker: &Broker, before: Option<&Broker>) -> Sentence {

@@ -225,6 +225,9 @@ struct BrokerView {
 impl Render for BrokerView {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         BrokerList(vec![self.broker.clone()]).render(out)?;
+        if let Some(demotion) = &self.broker.demotion {
+            writeln!(out, "\nEvidence for its demotion: {}", demotion.evidence)?;
+        }
         let Some(reported) = &self.reported else { return writeln!(out, "\nThe broker does not respond.") };
         writeln!(
             out,

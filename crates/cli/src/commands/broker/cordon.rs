@@ -52,7 +52,9 @@ pub(super) async fn check_empty(client: &MetadataClient, ids: &[BrokerId]) -> Re
 
 /// Returns the status of a broker for a table.
 pub(crate) fn describe_status(broker: &BrokerInfo) -> String {
-    format!("{}{}", broker.status, if broker.cordoned { ",cordoned" } else { "" })
+    let is_demoted = broker.demotion.as_ref().is_some_and(|it| !it.report_only);
+    let demoted = if is_demoted { ",demoted" } else { "" };
+    format!("{}{demoted}{}", broker.status, if broker.cordoned { ",cordoned" } else { "" })
 }
 
 /// Formats ids as the arguments of a command.

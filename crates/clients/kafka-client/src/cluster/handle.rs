@@ -364,6 +364,9 @@ impl Cluster {
         let mut addresses = self.addresses();
         let first = self.inner.next_broker.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
         addresses.rotate_left(first);
+        if let Some(failures) = &options.failures {
+            addresses.sort_by_cached_key(|address| failures.is_suspected(address));
+        }
         let mut errors = Vec::new();
         for address in addresses {
             match Connection::open(&address, &options).await {

@@ -17,7 +17,7 @@ use tokio::{
 };
 use transport::{ReadHalf, Stream, WriteHalf};
 
-use super::{RequestError, write_buffer::WriteBuffer};
+use super::{ConnectionOptions, RequestError, write_buffer::WriteBuffer};
 use crate::address::Address;
 
 /// The response frame, or the error. For a request that expects no response, the frame is empty and
@@ -122,12 +122,14 @@ pub(super) async fn drive(
     frames: FrameReader,
     mut requests: mpsc::Receiver<OutgoingRequest>,
     state: Arc<ConnectionState>,
+    options: ConnectionOptions,
 ) {
     let (read, write) = stream.split();
     let reason = tokio::select! {
         reason = write_requests(write, &mut requests, &state) => reason,
         reason = read_responses(read, frames, &state) => reason,
         reason = enforce_deadlines(&state) => reason,
+        reason = options.next_failure(&state.address) => reason,
     };
     // Close the socket before callers release their slots in the channel.
     drop(stream);
@@ -292,8 +294,13 @@ mod tests {
         let state = Arc::new(ConnectionState::new(Address::new("127.0.0.1", address.port())));
         let (requests, receiver) = mpsc::channel(4);
         let reserved = requests.reserve().await.unwrap();
-        let mut driving =
-            pin!(drive(Stream::Plain(stream.unwrap()), FrameReader::new(1024), receiver, state.clone()));
+        let mut driving = pin!(drive(
+            Stream::Plain(stream.unwrap()),
+            FrameReader::new(1024),
+            receiver,
+            state.clone(),
+            ConnectionOptions::default()
+        ));
         // The broker closes the connection while the place in the channel is reserved.
         drop(accepted);
         while state.end_reason().is_none() {

@@ -19,7 +19,7 @@ use kafka_wire::{
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     task::JoinSet,
-    time::{Instant, timeout},
+    time::Instant,
 };
 use transport::Stream;
 
@@ -80,7 +80,15 @@ impl Connection {
         address: &'a Address,
         options: &'a ConnectionOptions,
     ) -> BoxFuture<'a, Result<Self, RequestError>> {
-        Box::pin(Self::connect_and_log_in(address, options))
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                opened = Self::connect_and_log_in(address, options) => opened,
+                reason = options.next_failure(address) => {
+                    Err(RequestError::NotSent { address: address.clone(), reason: reason.into() })
+                }
+            }
+        })
     }
 
     async fn connect_and_log_in(
@@ -112,7 +120,7 @@ impl Connection {
         let (requests, receiver) = mpsc::channel(options.max_in_flight.max(1));
         let frames = FrameReader::new(options.response_bytes_max);
         let mut driver = JoinSet::new();
-        driver.spawn(driver::drive(stream, frames, receiver, state.clone()));
+        driver.spawn(driver::drive(stream, frames, receiver, state.clone(), options.clone()));
         let mut connection = Self {
             options: options.clone(),
             versions: ApiVersions::default(),
@@ -308,10 +316,7 @@ async fn connect<T>(
     time_limit: Duration,
     attempt: impl Future<Output = io::Result<T>>,
 ) -> Result<T, RequestError> {
-    let reason = match timeout(time_limit, attempt).await {
-        Ok(Ok(connected)) => return Ok(connected),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("the connection was not established within {} ms", time_limit.as_millis()),
-    };
-    Err(RequestError::NotSent { address: address.clone(), reason: reason.into() })
+    let connected = transport::connect_within(&address.host, time_limit, attempt).await;
+    connected
+        .map_err(|error| RequestError::NotSent { address: address.clone(), reason: error.to_string().into() })
 }

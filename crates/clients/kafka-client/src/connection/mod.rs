@@ -14,7 +14,7 @@ mod write_buffer;
 
 pub use error::RequestError;
 pub use handle::{Connection, PendingResponse, PendingWrite};
-pub use options::ConnectionOptions;
+pub use options::{ConnectionOptions, FailureDetector};
 pub use pool::BrokerConnections;
 pub(crate) use shared_connection::SharedConnection;
 

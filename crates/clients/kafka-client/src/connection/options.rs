@@ -1,8 +1,20 @@
 //! Options of a connection.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use crate::ForeignCluster;
+use futures_util::future::BoxFuture;
+
+use crate::{Address, ForeignCluster};
+
+/// Knowledge about failed brokers. A lost host or link closes no connections, so their requests
+/// would otherwise last until they time out.
+pub trait FailureDetector: Debug + Send + Sync {
+    /// Whether the broker at this address is known to have failed.
+    fn is_suspected(&self, address: &Address) -> bool;
+
+    /// Waits for the next failure of the broker at this address.
+    fn next_failure<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, ()>;
+}
 
 /// Connection options, named after their Kafka equivalents.
 #[derive(Debug, Clone)]
@@ -22,6 +34,19 @@ pub struct ConnectionOptions {
     pub response_bytes_max: usize,
     /// Replaces the certificates and the login of this process. See [`ForeignCluster::client`].
     pub foreign: Option<Arc<ForeignCluster>>,
+    /// Ends the connection when its broker fails.
+    pub failures: Option<Arc<dyn FailureDetector>>,
+}
+
+impl ConnectionOptions {
+    /// Waits for a failure of the broker, and returns the reason for closing the connection.
+    pub(super) async fn next_failure(&self, address: &Address) -> String {
+        match &self.failures {
+            Some(failures) => failures.next_failure(address).await,
+            None => std::future::pending().await,
+        }
+        "the broker has failed".to_owned()
+    }
 }
 
 impl Default for ConnectionOptions {
@@ -29,6 +54,7 @@ impl Default for ConnectionOptions {
         Self {
             client_id: "dmq".to_owned(),
             foreign: None,
+            failures: None,
             connection_setup_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
             max_in_flight: 32,

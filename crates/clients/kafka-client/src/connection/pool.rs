@@ -7,6 +7,7 @@ use std::{
 
 use common::BrokerId;
 use kafka_wire::Request;
+use tokio::time::Instant;
 
 use super::{Connection, ConnectionOptions, RequestError, SharedConnection};
 use crate::Address;
@@ -26,7 +27,8 @@ pub struct BrokerConnections {
 #[derive(Debug, Default)]
 struct OpenConnections {
     shared: Arc<SharedConnection<RequestError>>,
-    idle: Vec<Connection>,
+    /// Each with the time of its last use.
+    idle: Vec<(Instant, Connection)>,
 }
 
 impl BrokerConnections {
@@ -59,25 +61,21 @@ impl BrokerConnections {
         request: &R,
     ) -> Result<R::Response, RequestError> {
         let idle = self.with_broker(broker, |open| {
-            open.idle.retain(|it| !it.is_closed() && !it.is_expiring() && it.address() == address);
+            open.idle.retain(|(used, _)| used.elapsed() < transport::IDLE_TIMEOUT);
+            open.idle.retain(|(_, it)| !it.is_closed() && !it.is_expiring() && it.address() == address);
             open.idle.pop()
         });
         let connection = match idle {
-            Some(connection) => connection,
+            Some((_, connection)) => connection,
             None => Connection::open(address, &self.options).await?,
         };
         let response = connection.call(request).await?;
         self.with_broker(broker, |open| {
             if open.idle.len() < IDLE_MAX {
-                open.idle.push(connection);
+                open.idle.push((Instant::now(), connection));
             }
         });
         Ok(response)
-    }
-
-    /// Drops the connections to a broker that has failed. A lost host does not close them.
-    pub fn forget(&self, broker: BrokerId) {
-        self.with_broker(broker, std::mem::take);
     }
 
     fn with_broker<T>(&self, broker: BrokerId, change: impl FnOnce(&mut OpenConnections) -> T) -> T {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use common::{
-    Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, DirectoryId, DirectoryStamp, IncarnationId,
-    Listener, MetadataVersion, Partition,
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, CollectTree, Demotion, DirectoryId, DirectoryStamp,
+    IncarnationId, Listener, MetadataVersion, Partition,
     limits::{
         BROKER_HOST_BYTES_MAX, BROKER_RACK_BYTES_MAX, BROKERS_MAX, DIRECTORY_STAMPS_MAX, LISTENERS_MAX,
     },
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     Command, CommandOutcome, Event, Rejection, State,
-    election::{ElectionRules, remove_lost_replica, update_leadership},
+    election::{ElectionCandidates, ElectionRules, avoid_impaired, remove_lost_replica, update_leadership},
 };
 
 /// Registers a broker process.
@@ -62,6 +62,7 @@ pub(super) fn register(state: &State, index: MetadataVersion, command: &Command)
         directory_id: *directory_id,
         directory_stamp: directory_stamps.last().copied(),
         disk_lost_at: None,
+        demotion: None,
         public_key: *public_key,
         host: host.clone(),
         port: *port,
@@ -138,6 +139,7 @@ pub(super) fn expect(state: &State, index: MetadataVersion, command: &Command) -
         directory_id: None,
         directory_stamp: None,
         disk_lost_at: None,
+        demotion: None,
         public_key: None,
         host: host.clone(),
         port: *port,
@@ -167,7 +169,8 @@ fn update_registration(current: &Broker, broker: Broker) -> Decision {
     }
     let Broker { broker_epoch, status, disk_lost_at, .. } = *current;
     let directory_stamp = broker.directory_stamp.or(current.directory_stamp);
-    let updated = Broker { broker_epoch, status, directory_stamp, disk_lost_at, ..broker };
+    let demotion = current.demotion.clone();
+    let updated = Broker { broker_epoch, status, directory_stamp, disk_lost_at, demotion, ..broker };
     if updated == *current {
         return Ok((CommandOutcome::Broker { broker: updated }, Vec::new()));
     }
@@ -308,6 +311,29 @@ pub(super) fn unfence(state: &State, broker_id: BrokerId, broker_epoch: BrokerEp
     let waiting = state.partitions.leaderless_topics();
     events.extend(change_in(state, waiting, |rules, partition| {
         update_leadership(partition, rules, candidates)
+    }));
+    done(events)
+}
+
+/// Demotes or restores a broker. A restored one joins the ISRs when their leaders propose it.
+pub(super) fn set_demotion(
+    state: &State,
+    broker_id: BrokerId,
+    broker_epoch: BrokerEpoch,
+    demotion: Option<&Demotion>,
+) -> Decision {
+    let broker = state.current_broker(broker_id, broker_epoch)?;
+    if broker.demotion.as_deref() == demotion {
+        return done(Vec::new());
+    }
+    let mut brokers = state.brokers.clone();
+    brokers.insert(Broker { demotion: demotion.cloned().map(Box::new), ..broker.clone() });
+    let is_online = |id| brokers.is_online(id);
+    let candidates = ElectionCandidates { brokers: &brokers, is_online: &is_online };
+    let mut events =
+        vec![Event::BrokerDemotionChanged { broker_id, broker_epoch, demotion: demotion.cloned() }];
+    events.extend(change_in(state, state.partitions.topics_of(broker_id), |rules, partition| {
+        avoid_impaired(partition, rules, candidates)
     }));
     done(events)
 }

@@ -15,7 +15,7 @@
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, limits::ISR_CHANGES_PER_COMMAND_MAX};
 
-use super::{Decision, candidates, check_limit, partitions::Changes};
+use super::{Decision, candidates, check_limit, partitions::Changes, with_best_leader};
 use crate::{
     CommandOutcome, Event, Rejection, State,
     command::{IsrChange, IsrMember},
@@ -82,15 +82,16 @@ fn alter_one(
     check_members(state, current, sender, change)?;
     let is_requested = |replica: &BrokerId| change.new_isr.iter().any(|member| member.broker_id == *replica);
     let isr: Vec<BrokerId> = current.replicas.iter().copied().filter(is_requested).collect();
-    // If the leader removes itself, the first of the other members becomes the leader. All of them
-    // are ONLINE.
-    let leader = current.leader.filter(is_requested).or_else(|| isr.first().copied());
+    // The leader changes if it removes itself, or if it is demoted and a healthy member joins.
+    let is_online = |id| state.brokers.is_online(id);
+    let leader = candidates(state, &is_online).choose_leader(&isr, current.leader);
     let can_commit = leader == Some(sender) && isr.len() >= current.min_isr(rules.min_insync);
     let commit_point =
         change.commit_point.filter(|_| can_commit).map(Box::new).or_else(|| current.commit_point.clone());
     let eligible_leader_replicas = election::eligible_replicas(current, rules, &isr);
     let after = Partition { leader, isr, eligible_leader_replicas, commit_point, ..current.clone() };
-    let mut after = election::finish_change(current, rules, after);
+    let mut after =
+        election::finish_change(current, rules, after).map(|it| with_best_leader(state, rules, it));
     let starts_leader_epoch = only_removes_sender(current, sender, change);
     if let Some(after) = after.as_mut().filter(|_| starts_leader_epoch) {
         after.leader_epoch = current.leader_epoch.next();

@@ -17,9 +17,12 @@ mod reassignments;
 mod tiers;
 mod topics;
 
-use common::{Broker, BrokerEpoch, BrokerId, MetadataVersion};
+use common::{Broker, BrokerEpoch, BrokerId, MetadataVersion, Partition};
 
-use crate::{Command, CommandOutcome, Event, Rejection, Sender, State, election::ElectionCandidates};
+use crate::{
+    Command, CommandOutcome, Event, Rejection, Sender, State,
+    election::{ElectionCandidates, ElectionRules, update_leadership},
+};
 
 /// The outcome of a command and its events, or the rejection.
 pub type Decision = Result<(CommandOutcome, Vec<Event>), Rejection>;
@@ -74,6 +77,9 @@ impl State {
             Command::ExpectBroker { .. } => brokers::expect(self, index, command),
             Command::FenceBrokers { brokers } => brokers::fence(self, brokers),
             Command::UnfenceBroker { broker_id: id, broker_epoch: at } => brokers::unfence(self, *id, *at),
+            Command::SetDemotion { broker_id, broker_epoch, demotion } => {
+                brokers::set_demotion(self, *broker_id, *broker_epoch, demotion.as_ref())
+            }
             Command::DrainBroker { broker_id: id, broker_epoch } => brokers::drain(self, *id, *broker_epoch),
             Command::GrantShutdown { broker_id, broker_epoch, stopping } => {
                 brokers::grant_shutdown(self, *broker_id, *broker_epoch, stopping)
@@ -117,6 +123,15 @@ impl State {
 /// ONLINE.
 fn candidates<'a>(state: &'a State, is_online: &'a dyn Fn(BrokerId) -> bool) -> ElectionCandidates<'a> {
     ElectionCandidates { brokers: &state.brokers, is_online }
+}
+
+/// Replaces a demoted leader, which the end of a move can select.
+fn with_best_leader(state: &State, rules: ElectionRules, partition: Partition) -> Partition {
+    let is_online = |id| state.brokers.is_online(id);
+    let demoted = partition.leader.and_then(|id| state.brokers.impairment(id));
+    demoted
+        .and_then(|_| update_leadership(&partition, rules, candidates(state, &is_online)))
+        .unwrap_or(partition)
 }
 
 /// The decision for a command whose outcome only reports whether anything changed.

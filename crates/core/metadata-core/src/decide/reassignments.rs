@@ -11,6 +11,7 @@ use super::{
     Decision, check_limit,
     partitions::Changes,
     topics::{check_id, describe_cordon},
+    with_best_leader,
 };
 use crate::{
     CommandOutcome, Rejection, State,
@@ -63,6 +64,7 @@ fn reassign_one(
         );
         invalid(requested, &reason)
     })?;
+    let after = after.map(|it| with_best_leader(state, rules, it));
     let partition = after.as_ref().unwrap_or(current).clone();
     changed.add(topic, after);
     Ok(partition)

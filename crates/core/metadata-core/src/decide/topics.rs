@@ -6,7 +6,8 @@ use std::{
 };
 
 use common::{
-    BrokerId, BrokerStatus, LeaderEpoch, Partition, PartitionEpoch, PartitionId, Topic, TopicId, TopicName,
+    Broker, BrokerId, BrokerStatus, LeaderEpoch, Partition, PartitionEpoch, PartitionId, Topic, TopicId,
+    TopicName,
     limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX, TOPICS_MAX},
     text,
     topic_name::JOBS_TOPIC,
@@ -16,7 +17,7 @@ use settings::topic_config::{self, InvalidTopicConfig, TopicConfig};
 use super::{Decision, candidates, check_limit, protection::check_topic_change};
 use crate::{
     CommandOutcome, Event, Rejection, State,
-    election::{ElectionRules, update_leadership, with_leader_and_isr},
+    election::{ElectionRules, avoid_impaired, update_leadership, with_leader_and_isr},
     placement::{Candidate, PlacementRequest, place},
 };
 
@@ -299,13 +300,16 @@ fn assign(
     replication_factor: i16,
     seed: u64,
 ) -> Result<Vec<Vec<BrokerId>>, Rejection> {
+    let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
+    let is_cordoned = |id| state.broker_configs().is_cordoned(id);
+    let best = online.filter(|broker| !is_cordoned(broker.broker_id)).map(Broker::impairment).min();
     let candidates = state.brokers().map(|broker| Candidate {
         broker_id: broker.broker_id,
         rack: broker.rack.as_deref(),
-        is_live: broker.status == BrokerStatus::Online,
+        is_live: broker.status == BrokerStatus::Online && Some(broker.impairment()) == best,
     });
     let (cordoned, candidates): (Vec<_>, Vec<_>) =
-        candidates.partition(|broker| state.broker_configs().is_cordoned(broker.broker_id));
+        candidates.partition(|broker| is_cordoned(broker.broker_id));
     let cordoned: Vec<String> = cordoned.iter().map(|broker| broker.broker_id.to_string()).collect();
     let invalid = |detail| Err(Rejection::InvalidReplicationFactor { detail });
     let replication_factor = match usize::try_from(replication_factor) {
@@ -443,6 +447,7 @@ fn partitions_from(
         let leader_epoch = full.leader_epoch;
         let partition_epoch = full.partition_epoch;
         let settled = update_leadership(&full, rules, candidates).unwrap_or(full);
+        let settled = avoid_impaired(&settled, rules, candidates).unwrap_or(settled);
         Partition { leader_epoch, partition_epoch, ..settled }
     };
     (first..).zip(replicas).map(partition).collect()

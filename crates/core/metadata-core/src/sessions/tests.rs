@@ -30,6 +30,7 @@ impl Cluster {
                 directory_id: None,
                 directory_stamp: None,
                 disk_lost_at: None,
+                demotion: None,
                 host: "localhost".to_owned(),
                 port: 1,
                 kafka_port: None,

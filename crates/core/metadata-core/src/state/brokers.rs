@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus};
+use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Impairment};
 
 use crate::digest;
 
@@ -35,6 +35,10 @@ impl Brokers {
     /// Whether the broker is ONLINE. Only then can it lead, join ISRs and get new replicas.
     pub(crate) fn is_online(&self, id: BrokerId) -> bool {
         self.get(id).is_some_and(|broker| broker.status == BrokerStatus::Online)
+    }
+
+    pub(crate) fn impairment(&self, id: BrokerId) -> Option<Impairment> {
+        self.get(id)?.impairment()
     }
 
     pub(crate) fn insert(&mut self, broker: Broker) -> Option<Broker> {

@@ -42,12 +42,12 @@ variants!(COMMANDS, command_name, Command:
     CreateTopic AlterTopic AlterBrokerConfigs AlterGroupConfigs DeleteTopic RestoreTopic PurgeTopics RaiseLeaderEpochs
     PublishTier AssignQuorumId
     RegisterBroker ExpectBroker
-    FenceBrokers UnfenceBroker DrainBroker GrantShutdown
+    FenceBrokers UnfenceBroker SetDemotion DrainBroker GrantShutdown
     RemoveBroker AlterIsr ElectPreferredLeaders ElectUncleanLeaders
     ReassignPartitions AllocateProducerIds SetFeatureLevel AlterAcls AlterUser AlterQuotas);
 variants!(EVENTS, event_name, Event:
     TopicCreated TopicConfigsChanged PartitionsAdded PartitionsChanged TopicDeleted TopicPurged
-    BrokerRegistered
+    BrokerRegistered BrokerDemotionChanged
     BrokerStatusChanged BrokerConfigsChanged BrokerRemoved ProducerIdsAllocated FeatureLevelChanged
     GroupConfigsChanged AclsChanged DecoyKeyCreated QuorumIdAssigned UserChanged QuotasChanged);
 variants!(OUTCOMES, outcome_name, CommandOutcome:
@@ -66,6 +66,16 @@ variants!(PREVIOUS_VALUES, previous_value_name, PreviousValue:
 
 /// A value with a suffix for its file name, which is needed if a variant has several samples.
 pub(crate) type Sample<T> = (&'static str, T);
+
+pub(crate) fn demotion() -> common::Demotion {
+    let evidence = "a sync takes 200 ms".to_owned();
+    common::Demotion {
+        cause: common::DemotionCause::SlowDisk,
+        evidence,
+        probation_ms: 30_000,
+        report_only: false,
+    }
+}
 
 fn name() -> TopicName {
     TopicName::new("orders").unwrap()
@@ -160,6 +170,7 @@ fn topic() -> Arc<Topic> {
 
 fn broker() -> Broker {
     Broker {
+        demotion: None,
         broker_id: BrokerId(101),
         broker_epoch: BrokerEpoch(17),
         incarnation_id: incarnation_id(),
@@ -184,6 +195,7 @@ fn plain_broker() -> Broker {
         directory_id: None,
         directory_stamp: None,
         disk_lost_at: None,
+        demotion: None,
         kafka_port: None,
         listeners: Vec::new(),
         rack: None,
@@ -433,6 +445,7 @@ pub(crate) fn commands() -> Vec<Sample<Command>> {
         ("listeners", expected_with_listeners()),
         ("", Command::FenceBrokers { brokers: fenced }),
         ("", Command::UnfenceBroker { broker_id, broker_epoch }),
+        ("", Command::SetDemotion { broker_id, broker_epoch, demotion: Some(demotion()) }),
         ("", Command::DrainBroker { broker_id, broker_epoch }),
         ("", Command::GrantShutdown { broker_id, broker_epoch, stopping: vec![(broker_id, broker_epoch)] }),
         ("", Command::RemoveBroker { broker_id }),
@@ -518,6 +531,7 @@ pub(crate) fn events() -> Vec<Sample<Event>> {
         ("restorable", deletion(Some(1_760_086_400_000))),
         ("", Event::TopicPurged { topic_name: deleted.0, topic_id: deleted.1 }),
         ("", Event::QuorumIdAssigned { quorum_id: QUORUM_ID }),
+        ("", Event::BrokerDemotionChanged { broker_id, broker_epoch, demotion: Some(demotion()) }),
     ]
 }
 

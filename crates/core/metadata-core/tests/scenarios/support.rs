@@ -10,9 +10,9 @@ use access::{
     users::DecoyKey,
 };
 use common::{
-    BrokerEpoch, BrokerId, BrokerStatus, ClusterId, DirectoryId, DirectoryStamp, IncarnationId, LeaderEpoch,
-    Listener, MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId, PrincipalName, TierPointer,
-    TopicId, TopicName,
+    BrokerEpoch, BrokerId, BrokerStatus, ClusterId, Demotion, DemotionCause, DirectoryId, DirectoryStamp,
+    IncarnationId, LeaderEpoch, Listener, MetadataVersion, Offset, Partition, PartitionEpoch, PartitionId,
+    PrincipalName, TierPointer, TopicId, TopicName,
 };
 use metadata_core::{
     AppliedCommand, Command, Proposal, Record, State,
@@ -122,6 +122,13 @@ impl Step {
                 Command::FenceBrokers { brokers }
             }
             14 => Command::FenceBrokers { brokers: vec![(broker_id, broker_epoch)] },
+            17 if self.number.is_multiple_of(2) => {
+                let causes =
+                    [DemotionCause::SlowDisk, DemotionCause::BrokenLink, DemotionCause::UnreachableListener];
+                let cause = causes.get(usize::from(self.number / 2 % 4));
+                let demotion = cause.map(|&cause| Demotion { cause, ..crate::samples::demotion() });
+                Command::SetDemotion { broker_id, broker_epoch, demotion }
+            }
             15..=17 => Command::UnfenceBroker { broker_id, broker_epoch },
             18 if self.number.is_multiple_of(2) => self.grant_shutdown(state),
             18 => Command::DrainBroker { broker_id, broker_epoch },

@@ -145,6 +145,11 @@ impl Transcript {
                 Command::FenceBrokers { brokers: words.0[1..].iter().map(|word| self.broker(word)).collect() }
             }
             "unfence" => Command::UnfenceBroker { broker_id: broker().0, broker_epoch: broker().1 },
+            "demote" => {
+                let cause = words.value("cause").map(|it| serde_json::from_value(it.into()).unwrap());
+                let demotion = cause.map(|cause| common::Demotion { cause, ..crate::samples::demotion() });
+                Command::SetDemotion { broker_id: broker().0, broker_epoch: broker().1, demotion }
+            }
             "drain" => Command::DrainBroker { broker_id: broker().0, broker_epoch: broker().1 },
             "shutdown" => self.grant_shutdown(words),
             "remove" => Command::RemoveBroker { broker_id: broker().0 },
@@ -560,6 +565,10 @@ fn print_event(event: &Event, results: &mut String) {
         }
         Event::BrokerStatusChanged { broker_id, status, .. } => {
             writeln!(results, "broker {broker_id} is {status}").unwrap();
+        }
+        Event::BrokerDemotionChanged { broker_id, demotion, .. } => {
+            writeln!(results, "broker {broker_id} is demoted for {:?}", demotion.as_ref().map(|it| it.cause))
+                .unwrap();
         }
         Event::BrokerConfigsChanged { broker_id: None, configs } => {
             writeln!(results, "all brokers have settings {configs:?}").unwrap();

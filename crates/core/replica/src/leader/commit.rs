@@ -12,7 +12,7 @@
 //! records only with a new one. That would use an offset, so the controller stores a
 //! [`CommitPoint`] instead.
 
-use common::{BrokerId, CommitPoint, Mutant, Offset};
+use common::{BrokerId, CommitPoint, Mutant, Offset, demotion};
 
 use super::state::{FollowerState, Leader};
 use crate::{ReplicaLog, epochs};
@@ -122,8 +122,18 @@ impl Leader {
         has_all || follower.caught_up_ms.is_some_and(is_recent)
     }
 
-    /// Whether the broker is ONLINE with the same registration that sent the last fetch.
+    /// Whether the broker is ONLINE with the same registration that sent the last fetch, and the
+    /// ISR wants it.
     pub(super) fn is_eligible(&self, id: BrokerId, follower: &FollowerState) -> bool {
-        follower.broker_epoch.is_some() && follower.broker_epoch == self.online.get(&id).copied()
+        follower.broker_epoch.is_some()
+            && follower.broker_epoch == self.online.get(&id).copied()
+            && !self.is_dispensable(id)
+    }
+
+    /// Whether the broker is demoted, and the ISR has enough members in a better state.
+    pub(super) fn is_dispensable(&self, id: BrokerId) -> bool {
+        let impairment_of = |id| self.demoted.iter().find(|it| it.0 == id).map(|it| it.1);
+        let needed = demotion::members_needed(self.min_insync_replicas());
+        demotion::is_dispensable(id, &self.isr, needed, impairment_of)
     }
 }

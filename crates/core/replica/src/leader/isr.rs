@@ -168,8 +168,8 @@ impl Leader {
     }
 
     /// Returns the broker epoch of an ISR member that stays in the ISR. A member is removed if it
-    /// lags for too long, or if it has lost committed records. The leader detects such a loss when
-    /// a new registration fetches those records again.
+    /// lags for too long, is dispensable, or has lost committed records. The leader detects such a
+    /// loss when a new registration fetches those records again.
     fn epoch_if_retained(
         &self,
         id: BrokerId,
@@ -178,7 +178,7 @@ impl Leader {
         now_ms: i64,
     ) -> Option<BrokerEpoch> {
         let lost_records = follower.log_end.is_some_and(|end| end < self.high_watermark);
-        let stays = self.is_caught_up(follower, log, now_ms) && !lost_records;
+        let stays = self.is_caught_up(follower, log, now_ms) && !lost_records && !self.is_dispensable(id);
         // The controller removes fenced brokers from the ISR, so a member's ONLINE registration has
         // never been fenced.
         self.online.get(&id).copied().filter(|_| stays)

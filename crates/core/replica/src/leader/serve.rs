@@ -122,8 +122,8 @@ impl Leader {
     }
 
     /// Returns the follower from which a consumer in `rack` should read (KIP-392). The follower
-    /// must be in the ISR, be in the same rack, and have `fetch_offset` within its log. If several
-    /// qualify, the most caught-up one is returned.
+    /// must be in the ISR and in the same rack, not be demoted, and have `fetch_offset` within its
+    /// log. If several qualify, the most caught-up one is returned.
     ///
     /// `None` if the consumer should read from this leader. That is also the case if the leader has
     /// no session: it cannot know whether the follower has one, and a follower without a session
@@ -138,10 +138,9 @@ impl Leader {
         if is_in_rack(self.me) || !self.in_session {
             return None;
         }
-        let in_rack = self
-            .followers
-            .iter()
-            .filter(|(id, _)| self.isr.contains(id) && self.online.contains_key(id) && is_in_rack(**id));
+        let works = |id: &BrokerId| self.online.contains_key(id) && self.demoted.iter().all(|it| it.0 != *id);
+        let in_rack =
+            self.followers.iter().filter(|(id, _)| self.isr.contains(id) && works(id) && is_in_rack(**id));
         let candidates = in_rack.filter_map(|(id, follower)| {
             let end =
                 follower.log_end.filter(|end| follower.log_start <= fetch_offset && fetch_offset <= *end)?;

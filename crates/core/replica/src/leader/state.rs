@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use common::{BrokerEpoch, BrokerId, CommitPoint, LeaderEpoch, Offset, PartitionEpoch, TierPointer};
+use common::{
+    BrokerEpoch, BrokerId, CommitPoint, Impairment, LeaderEpoch, Offset, PartitionEpoch, TierPointer,
+};
 
 use super::isr::{IsrChange, IsrProposal};
 use crate::{PartitionMetadata, Positions, ReplicaLog, ReplicaSettings, TierStart, tier_range::revives};
@@ -82,6 +84,7 @@ pub struct Leader {
     pub(super) eligible_leaders: Vec<BrokerId>,
     /// The brokers that can be in the ISR.
     pub(super) online: BTreeMap<BrokerId, BrokerEpoch>,
+    pub(super) demoted: Box<[(BrokerId, Impairment)]>,
     pub(super) change: IsrChange,
     /// The state of each other replica. Each leader epoch starts with new states, so that progress
     /// from earlier epochs does not count. They are boxed, because a map has at least 11 slots.
@@ -110,7 +113,7 @@ impl Leader {
         high_watermark: Offset,
         now_ms: i64,
     ) -> (Self, Effects) {
-        let PartitionMetadata { partition, online } = metadata;
+        let PartitionMetadata { partition, online, demoted } = metadata;
         assert!(
             partition.leader == Some(me),
             "broker {me} is not the leader of the partition; the leader is {:?}",
@@ -127,6 +130,7 @@ impl Leader {
             isr: partition.isr,
             eligible_leaders: partition.eligible_leader_replicas,
             online,
+            demoted,
             change: IsrChange::None { not_before_ms: None },
             followers: BTreeMap::new(),
             high_watermark: high_watermark.clamp(log.log_start(), log.log_end()),
@@ -144,11 +148,12 @@ impl Leader {
     /// Applies new metadata for the same leader epoch: a new ISR, new replicas, or a change in
     /// which brokers are ONLINE. Ignores older metadata.
     pub fn update(&mut self, metadata: PartitionMetadata, log: &impl ReplicaLog, now_ms: i64) -> Effects {
-        let PartitionMetadata { partition, online } = metadata;
+        let PartitionMetadata { partition, online, demoted } = metadata;
         if partition.leader_epoch != self.leader_epoch || partition.partition_epoch < self.partition_epoch {
             return Effects::default();
         }
         self.online = online;
+        self.demoted = demoted;
         self.apply_partition(partition, now_ms);
         self.reevaluate(log, now_ms)
     }

@@ -36,7 +36,9 @@ impl Leader {
         (!self.is_ready() && !self.is_under_min_isr())
             || self.followers.iter().any(|(id, follower)| {
                 if self.isr.contains(id) {
-                    follower.log_end < Some(log.log_end()) || !self.online.contains_key(id)
+                    follower.log_end < Some(log.log_end())
+                        || !self.online.contains_key(id)
+                        || self.is_dispensable(*id)
                 } else {
                     follower.log_end.is_some() && self.is_eligible(*id, follower)
                 }

@@ -31,7 +31,7 @@ fn metadata(isr: &[BrokerId], eligible: &[BrokerId]) -> PartitionMetadata {
         eligible_leader_replicas: eligible.to_vec(),
         ..Partition::default()
     };
-    PartitionMetadata { partition, online }
+    PartitionMetadata::new(partition, online)
 }
 
 struct Restarted {

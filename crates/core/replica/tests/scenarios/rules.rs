@@ -29,7 +29,7 @@ fn metadata(leader: i32, leader_epoch: i32, partition_epoch: i32, isr: &[i32]) -
         ..Partition::default()
     };
     let online = [1, 2, 3].map(|id| (BrokerId(id), BrokerEpoch(i64::from(id) + 10))).into();
-    PartitionMetadata { partition, online }
+    PartitionMetadata::new(partition, online)
 }
 
 /// Broker 1, elected in epoch 5 at time 0.

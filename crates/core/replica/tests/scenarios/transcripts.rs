@@ -72,7 +72,7 @@ impl Scenario {
                 session_timeout_ms: 3_000,
                 committed_may_be_lost: false,
             },
-            metadata: PartitionMetadata { partition, online },
+            metadata: PartitionMetadata::new(partition, online),
             nodes: [1, 2, 3].map(|id| (id, Node::default())).into(),
             delayed: BTreeMap::new(),
             now_ms: 0,

@@ -50,6 +50,10 @@ settings! {
         "Maximum bytes per second that `auto.balance.enable` copies to this broker.";
     PerBroker "auto.create.topics.enable" AUTO_CREATE_TOPICS_ENABLE: bool = ValueKind::Boolean, "true",
         "Create a missing topic when a client first requests it.";
+    ClusterWide "broker.demotion" BROKER_DEMOTION: &'static str =
+        ValueKind::OneOf(&["on", "report", "off"]), "on",
+        "Whether a broker with a slow disk, link or process gives up its leaders and leaves the ISRs (not \
+         in Kafka). `report` only names such a broker.";
     ClusterWide "clock.jump.pause.ms" CLOCK_JUMP_PAUSE_MS: Duration = long(0), "3600000",
         "Time for which nothing is deleted by age after the clocks have jumped, or after a broker was down \
          for more than an hour (not in Kafka). 0 accepts the new time at once.";

@@ -4,10 +4,15 @@
 use std::time::Duration;
 
 use common::BackOff;
+use replica_manager::PartitionError;
 use runtime::StopSignal;
 use tokio::time::Instant;
 
-use super::{load::load, owner::Owner, serve::Serving};
+use super::{
+    load::{LoadError, load},
+    owner::Owner,
+    serve::Serving,
+};
 use crate::state_machine::StateMachine;
 
 /// The back-off after failures.
@@ -46,6 +51,10 @@ impl<M: StateMachine> Owner<M> {
                     if served.elapsed() > STABLE_AFTER {
                         failures = 0;
                     }
+                }
+                // An ordinary change of the leader, which soon ends this task.
+                Err(error @ LoadError::Partition(PartitionError::NotLeader)) => {
+                    self.stage.fail(error.to_string())
                 }
                 Err(error) => {
                     tracing::error!(

@@ -647,6 +647,7 @@ mod tests {
                 directory_id: None,
                 directory_stamp: None,
                 disk_lost_at: None,
+                demotion: None,
                 public_key: None,
                 host: "localhost".to_owned(),
                 port: 1,

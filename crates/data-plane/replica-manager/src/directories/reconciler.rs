@@ -409,7 +409,7 @@ impl DirectoryReconciler {
         match self.partitions.get_by_id(topic_id, id) {
             Some(partition) => partition.close_if_replaceable(current),
             None => {
-                let metadata = PartitionMetadata { partition: current.clone(), online: BTreeMap::new() };
+                let metadata = PartitionMetadata::new(current.clone(), BTreeMap::new());
                 metadata.may_reset(me, None)
             }
         }

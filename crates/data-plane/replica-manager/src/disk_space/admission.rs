@@ -1,6 +1,10 @@
 //! Admits or refuses the writes that make topics grow. An admitted append costs one atomic update.
 
-use std::{io, path::Path, sync::Arc};
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 use commit_log::Log;
 use common::TopicName;
@@ -85,6 +89,7 @@ pub(crate) fn must_stay_out(partition: &Partition) -> bool {
 }
 
 fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) -> Result<(), SpaceRefusal> {
+    partition.disk().appended_bytes.fetch_add(bytes as u64, Relaxed);
     match partition.services.disks.of(log.dir()).map(|disk| disk.admit(bytes, access)) {
         Some(Err(refusal)) if !partition.name().topic.is_internal() => Err(refusal),
         _ => Ok(()),

@@ -1,9 +1,16 @@
 //! Reads the free bytes and inodes of a file system.
 
-use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+};
 
 use nix::sys::statvfs::statvfs;
-use runtime::blocking;
+use runtime::{blocking, lock::abort_if_poisoned};
+use tokio::sync::Semaphore;
 
 /// The space on the file system of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,10 +27,16 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Queries the file system that contains `path`.
+    /// Queries the file system of a data directory. One that hangs takes only one thread, however
+    /// many callers give up on it.
     pub async fn query(path: &Path) -> io::Result<Self> {
+        static TURNS: Mutex<BTreeMap<PathBuf, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
         let path = path.to_owned();
-        blocking::run(move || Self::read(&path)).await
+        let turns = Arc::clone(
+            abort_if_poisoned(TURNS.lock()).entry(path.clone()).or_insert_with(|| Semaphore::new(1).into()),
+        );
+        let turn = turns.acquire_owned().await;
+        blocking::run(move || (Self::read(&path), turn).0).await
     }
 
     /// Like [`query`](Self::query). Blocks.

@@ -14,7 +14,12 @@ use commit_log::{
 };
 use tokio::time::Instant;
 
-use super::{flush::Flush, group_pace::GroupPace, journals::DirectoryJournal, waits::Waits};
+use super::{
+    flush::Flush,
+    group_pace::GroupPace,
+    journals::DirectoryJournal,
+    waits::{self, Waits},
+};
 use crate::partition::Partition;
 
 /// See the [module](self).
@@ -50,9 +55,11 @@ impl JournalWriter {
         let is_large = self.members.len() >= self.directory.paced_partitions / 3;
         self.directory.disk.is_busy.store(is_large && !interval.is_zero(), Ordering::Relaxed);
         let interval = if self.group.is_full() { Duration::ZERO } else { interval };
-        let written = self.directory.disk.watch(|| self.group.write());
-        self.waits.before_sync().await;
-        let results = self.directory.disk.watch(|| sync(written));
+        let operation = self.directory.disk.begin_sync();
+        let written = self.group.write();
+        waits::before_sync().await;
+        let results = sync(written);
+        drop(operation);
         self.complete(results);
         interval
     }
@@ -131,7 +138,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let model = leader(disk, &[]);
         disk.create_dir(root.path()).unwrap();
-        let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()), 1);
+        let directory = DirectoryJournal::new(root.path(), Arc::new(disk.clone()), 1, Default::default());
         model.services.syncs.set_disks(vec![(Arc::clone(&directory.journal), Arc::clone(&directory.disk))]);
         directory.journal.grow().unwrap();
         let open = |id| {

@@ -9,18 +9,19 @@ use commit_log::{
     disk::Disk,
     journal::{Journal, JournalOptions},
 };
-use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
-use runtime::{StopSignal, TaskKind, Tasks, blocking, memory::MemoryShare};
+use futures_util::FutureExt as _;
+use runtime::{RunningClock, StopSignal, TaskKind, Tasks, blocking, memory::MemoryShare};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, sleep_until, timeout_at},
 };
 use uuid::Uuid;
 
+use super::waits;
 use crate::{
     disk_space::{DiskSpace, disks::Disks},
     partition::{
-        Partition,
+        Partition, Services,
         disk_queues::{DiskQueues, REQUEST_THREADS, STALL_CHECKS},
     },
 };
@@ -67,7 +68,12 @@ pub(super) struct DirectoryJournal {
 }
 
 impl DirectoryJournal {
-    pub(super) fn new(data_dir: &Path, disk: Arc<dyn Disk>, disk_count: usize) -> Arc<Self> {
+    pub(super) fn new(
+        data_dir: &Path,
+        disk: Arc<dyn Disk>,
+        disk_count: usize,
+        clock: RunningClock,
+    ) -> Arc<Self> {
         let (bytes_max, paced_partitions) = if blocking::has_threads() {
             let share = DiskSpace::read(data_dir).map_or(BYTES_MAX, |disk| disk.total_bytes / 64);
             (usize::try_from(share.min(BYTES_MAX)).unwrap_or_default(), PACED_PARTITIONS)
@@ -79,21 +85,21 @@ impl DirectoryJournal {
         let (high, low) = Uuid::new_v4().as_u64_pair();
         Arc::new(Self {
             journal: Arc::new(Journal::new(data_dir, disk, JournalOptions::within(bytes_max), high ^ low)),
-            disk: Arc::new(DiskQueues::new(unwritten_bytes_max, REQUEST_THREADS / disk_count)),
+            disk: Arc::new(DiskQueues::new(unwritten_bytes_max, REQUEST_THREADS / disk_count, clock)),
             paced_partitions,
             file_needed: Notify::new(),
             checkpoint_needed: Notify::new(),
         })
     }
 
-    pub(super) fn start_maintenance(
-        self: &Arc<Self>,
-        tasks: &Tasks,
-        disks: &Arc<Disks>,
-        stall_timeout: Duration,
-    ) {
+    pub(super) fn start_maintenance(self: &Arc<Self>, tasks: &Tasks, services: &Arc<Services>) {
+        let disks = &services.disks;
         tasks.spawn(TaskKind::Background, "disk.progress", |stop| {
-            Arc::clone(self).detect_stalls(stall_timeout, stop)
+            Arc::clone(self).detect_stalls(services.settings.session_timeout, stop)
+        });
+        let (this, services) = (Arc::clone(self), Arc::clone(services));
+        tasks.spawn(TaskKind::Background, "disk.probe", |stop| async move {
+            stop.or(this.probe(&services)).await;
         });
         tasks.spawn(TaskKind::Background, "journal.files", |stop| {
             Arc::clone(self).grow(Arc::clone(disks), stop)
@@ -111,16 +117,31 @@ impl DirectoryJournal {
         }
     }
 
-    async fn detect_stalls(self: Arc<Self>, timeout: Duration, stop: StopSignal) {
-        let mut probe = Fuse::terminated();
-        while stop.or(sleep(timeout / STALL_CHECKS)).await.is_some() {
-            if (probe.is_terminated() || (&mut probe).now_or_never().is_some()) && self.disk.needs_probe() {
-                let this = Arc::clone(&self);
-                // Only its duration matters. The logs report errors.
-                let write = move || data_dirs::check_disk(this.journal.data_dir(), true).is_ok();
-                let disk = Arc::clone(&self.disk);
-                probe = blocking::run(move || disk.watch(write)).fuse();
+    /// Syncs a small file whenever the disk has no other work that shows its state.
+    async fn probe(self: Arc<Self>, services: &Services) {
+        loop {
+            sleep(services.settings.session_timeout / STALL_CHECKS).await;
+            if !self.disk.needs_probe(services.config.image().read(|state| state.broker_count() > 1)) {
+                continue;
             }
+            let this = Arc::clone(&self);
+            let write = async move {
+                let _operation = this.disk.begin_sync();
+                waits::before_sync().await;
+                let _scope = blocking::allow();
+                // Only its duration matters. The logs report errors.
+                let _ = data_dirs::check_disk(this.journal.data_dir(), true);
+            };
+            if blocking::has_threads() {
+                blocking::run(move || write.now_or_never()).await;
+            } else {
+                write.await;
+            }
+        }
+    }
+
+    async fn detect_stalls(self: Arc<Self>, timeout: Duration, stop: StopSignal) {
+        while stop.or(sleep(timeout / STALL_CHECKS)).await.is_some() {
             let path = self.journal.data_dir().display();
             match self.disk.check_progress() {
                 Some(true) => tracing::error!(

@@ -3,16 +3,30 @@
 //! Each worker is one async loop. A server runs it on a thread, where each wait blocks. A
 //! simulation has no threads and runs it as a task.
 
-use std::{future::poll_fn, sync::Arc, time::Duration};
+use std::{
+    env,
+    ffi::OsString,
+    fs,
+    future::poll_fn,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use futures_util::FutureExt as _;
 use runtime::{StopSignal, TaskKind, Tasks, blocking};
 use tokio::time::{Instant, sleep};
+use transport::simulation;
 
 use crate::partition::sync_queues::SyncQueue;
 
-/// The duration of a sync in a simulation.
-const SIMULATED_SYNC: Duration = Duration::from_millis(1);
+/// The variable with which a drill slows down the disks of a broker. It names a file that contains
+/// the delay of each sync, in milliseconds.
+const SYNC_DELAY_FILE_VAR: &str = "DMQ_DRILL_SYNC_DELAY_FILE";
+
+static SYNC_DELAY_FILE: LazyLock<Option<OsString>> = LazyLock::new(|| env::var_os(SYNC_DELAY_FILE_VAR));
+
+/// How soon a delayed sync notices the end of its fault.
+const DELAY_STEP: Duration = Duration::from_millis(50);
 
 /// See the [module](self). A worker must not await anything else.
 pub(super) enum Waits {
@@ -61,19 +75,30 @@ pub(super) fn spawn<T: Send + 'static, F: Future<Output = ()> + Send + 'static>(
     });
 }
 
+/// Precedes a sync, and takes as long as the disk of a simulation or a drill does. Yields only in a
+/// simulation, and otherwise blocks.
+pub(super) async fn before_sync() {
+    let mut waited = Duration::ZERO;
+    while let step = injected_sync_time().saturating_sub(waited).min(DELAY_STEP)
+        && !step.is_zero()
+    {
+        blocking::pause(step).await;
+        waited += step;
+    }
+}
+
+fn injected_sync_time() -> Duration {
+    let of_drill =
+        || fs::read_to_string(SYNC_DELAY_FILE.as_ref()?).ok()?.parse().ok().map(Duration::from_millis);
+    simulation::current_host().map(|host| host.sync_time()).or_else(of_drill).unwrap_or_default()
+}
+
 impl Waits {
     /// Waits for the next entry. `None` if the worker has to stop.
     pub(super) async fn next<T>(&self, queue: &SyncQueue<T>) -> Option<T> {
         match self {
             Self::Blocking => queue.next(),
             Self::Simulated { stop } => queue.next_in_task(stop).await,
-        }
-    }
-
-    /// Precedes a sync. A simulated disk takes no time, so other tasks run here instead.
-    pub(super) async fn before_sync(&self) {
-        if let Self::Simulated { .. } = self {
-            sleep(SIMULATED_SYNC).await;
         }
     }
 

@@ -9,7 +9,11 @@ use super::{
     checkpoint::Checkpoint, flush::Flush, journal_writer::JournalWriter, journals::DirectoryJournal, waits,
     write_behind,
 };
-use crate::partition::{Services, sync_queues::SyncQueue};
+use crate::partition::{
+    Partition, Services,
+    disk_queues::{DiskQueues, Operation},
+    sync_queues::SyncQueue,
+};
 
 /// The number of segments and of checkpoints that are written in parallel on each disk.
 const WRITE_THREADS: usize = 2;
@@ -32,25 +36,19 @@ impl Durability {
         let threads = |wanted: usize| wanted.min(DATA_DIRS_MAX / data_dirs.len().max(1));
         let mut journals = Vec::new();
         for dir in data_dirs {
-            let directory = DirectoryJournal::new(dir, services.files.shared_disk(), data_dirs.len());
+            let files = services.files.shared_disk();
+            let directory = DirectoryJournal::new(dir, files, data_dirs.len(), tasks.running_clock());
             let disk = &directory.disk;
-            drain(tasks, "partition.flush", &disk.flushes, threads(settings.flush_threads), |it| {
-                it.disk().watch(|| Flush::run_next(it))
-            });
-            drain(tasks, "partition.write", &disk.writes, threads(WRITE_THREADS), |it| {
-                it.disk().watch(|| write_behind::write(it))
-            });
-            drain(
-                tasks,
-                "partition.checkpoint",
-                &disk.checkpoints,
-                threads(CHECKPOINT_THREADS),
-                Checkpoint::run_next,
-            );
+            let flush = Work { begin: |disk| Some(disk.begin_sync()), run: Flush::run_next };
+            let write = Work { begin: |disk| Some(disk.begin()), run: write_behind::write };
+            let checkpoint = Work { begin: |_| None, run: Checkpoint::run_next };
+            drain(tasks, "partition.flush", &disk.flushes, threads(settings.flush_threads), flush);
+            drain(tasks, "partition.write", &disk.writes, threads(WRITE_THREADS), write);
+            drain(tasks, "partition.checkpoint", &disk.checkpoints, threads(CHECKPOINT_THREADS), checkpoint);
             waits::spawn(tasks, "journal.write", &disk.group, 1, |waits| {
                 JournalWriter::new(Arc::clone(&directory), waits).run()
             });
-            directory.start_maintenance(tasks, &services.disks, settings.session_timeout);
+            directory.start_maintenance(tasks, services);
             journals.push((Arc::clone(&directory.journal), Arc::clone(disk)));
         }
         services.syncs.set_disks(journals);
@@ -67,21 +65,29 @@ impl Durability {
     }
 }
 
-/// Starts threads that do `work` for each entry. It returns whether more work is due immediately.
-fn drain<T: Send + 'static>(
-    tasks: &Tasks,
-    name: &'static str,
-    queue: &Arc<SyncQueue<T>>,
-    threads: usize,
-    work: fn(&T) -> bool,
-) {
+type Entry = Arc<Partition>;
+
+/// The work for each entry of a queue.
+#[derive(Clone, Copy)]
+struct Work {
+    /// Starts to measure the work, if clients can wait for it.
+    begin: fn(&DiskQueues<Entry>) -> Option<Operation<'_, Entry>>,
+    /// Returns whether more work is due immediately.
+    run: fn(&Entry) -> bool,
+}
+
+/// Starts the threads of a queue.
+fn drain(tasks: &Tasks, name: &'static str, queue: &Arc<SyncQueue<Entry>>, threads: usize, work: Work) {
     waits::spawn(tasks, name, queue, threads, |waits| {
         let queue = Arc::clone(queue);
         async move {
-            while let Some(entry) = waits.next(&queue).await {
-                waits.before_sync().await;
-                if work(&entry) {
-                    queue.push_without_waking(entry);
+            while let Some(partition) = waits.next(&queue).await {
+                let operation = (work.begin)(partition.disk());
+                waits::before_sync().await;
+                let has_more = (work.run)(&partition);
+                drop(operation);
+                if has_more {
+                    queue.push_without_waking(partition);
                 }
             }
         }

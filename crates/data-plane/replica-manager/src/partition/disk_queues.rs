@@ -7,13 +7,15 @@ use std::{
         Arc, Mutex, OnceLock,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 use commit_log::{
     DiskError,
     journal::{Journal, JournalLink},
 };
-use runtime::lock::abort_if_poisoned;
+use metadata_core::health::DiskReport;
+use runtime::{RecentSamples, RunningClock, clock::as_ms, lock::abort_if_poisoned};
 use tokio::sync::{Notify, Semaphore};
 
 use super::sync_queues::SyncQueue;
@@ -24,6 +26,9 @@ pub(crate) const STALL_CHECKS: u32 = 6;
 
 /// The number of threads that requests can occupy. The disks have equal shares.
 pub(crate) const REQUEST_THREADS: usize = 128;
+
+/// A disk without a sync for this long gets a probe.
+const PROBE_AFTER: Duration = Duration::from_millis(500);
 
 /// The number of checks without progress for which an append waits for room. It then fails.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +52,10 @@ pub(crate) struct SyncQueues<T> {
 
 impl<T> SyncQueues<T> {
     pub(super) fn new() -> Self {
-        Self { disks: OnceLock::new(), unserved: Arc::new(DiskQueues::new(usize::MAX, REQUEST_THREADS)) }
+        Self {
+            disks: OnceLock::new(),
+            unserved: Arc::new(DiskQueues::new(usize::MAX, REQUEST_THREADS, RunningClock::default())),
+        }
     }
 
     /// Adds the data directories. This must precede the opening of logs.
@@ -61,6 +69,16 @@ impl<T> SyncQueues<T> {
 
     pub(crate) fn is_any_stalled(&self) -> bool {
         self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_stalled())
+    }
+
+    /// Returns the measurements of all disks, without waiting for any of them.
+    pub(crate) fn reports(&self) -> Vec<DiskReport> {
+        self.disks
+            .get()
+            .into_iter()
+            .flatten()
+            .map(|(journal, disk)| disk.report(journal.data_dir()))
+            .collect()
     }
 
     pub(crate) fn is_any_busy(&self) -> bool {
@@ -108,20 +126,58 @@ pub(crate) struct DiskQueues<T> {
     /// The number of checks without progress.
     idle_checks: AtomicU64,
     long_operations: AtomicUsize,
+    /// The size of the records that were appended since the last check.
+    pub(crate) appended_bytes: AtomicU64,
+    clock: RunningClock,
 }
 
-/// Times are numbers of checks, so that a paused process does not blame its disk.
+/// No time includes the pauses of the process, so that it does not blame its disk for them.
 #[derive(Debug, Default)]
 struct Progress {
+    /// The number of checks.
     now: u64,
-    /// The start of each unfinished operation, oldest first.
-    operations: Vec<u64>,
-    /// The last time at which there was room, or the unwritten bytes decreased.
+    /// The start of each unfinished operation, oldest first, in checks and on the clock.
+    operations: Vec<(u64, Duration)>,
+    /// The last check at which there was room, or the unwritten bytes decreased.
     drained: u64,
+    synced_at: Option<Duration>,
+    sync_times: RecentSamples,
+    operation_times: RecentSamples,
+    appended_bytes: RecentSamples,
+}
+
+/// An operation for which clients may wait. It ends when this is dropped.
+pub(crate) struct Operation<'a, T> {
+    disk: &'a DiskQueues<T>,
+    started: (u64, Duration),
+    unwritten_bytes: usize,
+    is_sync: bool,
+}
+
+impl<T> Drop for Operation<'_, T> {
+    fn drop(&mut self) {
+        let disk = self.disk;
+        let now = disk.clock.now();
+        let elapsed = now.saturating_sub(self.started.1);
+        let mut progress = abort_if_poisoned(disk.progress.lock());
+        progress.operations.extract_if(.., |it| *it == self.started).next();
+        progress.operation_times.add_duration(now, elapsed);
+        if self.is_sync {
+            progress.sync_times.add_duration(now, elapsed);
+            progress.synced_at = Some(now);
+        }
+        if disk.has_room() || disk.unwritten_bytes.load(Relaxed) < self.unwritten_bytes {
+            progress.drained = progress.now;
+        }
+        drop(progress);
+        if disk.has_room() {
+            disk.room.notify_waiters();
+        }
+    }
 }
 
 impl<T> DiskQueues<T> {
-    pub(crate) fn new(unwritten_bytes_max: usize, request_threads: usize) -> Self {
+    pub(crate) fn new(unwritten_bytes_max: usize, request_threads: usize, clock: RunningClock) -> Self {
         Self {
             group: Arc::default(),
             flushes: Arc::default(),
@@ -135,6 +191,8 @@ impl<T> DiskQueues<T> {
             progress: Mutex::default(),
             idle_checks: AtomicU64::new(0),
             long_operations: AtomicUsize::new(0),
+            appended_bytes: AtomicU64::new(0),
+            clock,
         }
     }
 
@@ -176,22 +234,35 @@ impl<T> DiskQueues<T> {
 
     /// Runs an operation for which clients may wait. Blocks.
     pub(crate) fn watch<R>(&self, operation: impl FnOnce() -> R) -> R {
+        let _operation = self.begin();
+        operation()
+    }
+
+    pub(crate) fn begin(&self) -> Operation<'_, T> {
         let mut progress = abort_if_poisoned(self.progress.lock());
-        let started = progress.now;
+        let started = (progress.now, self.clock.now());
         progress.operations.push(started);
-        drop(progress);
-        let unwritten_bytes = self.unwritten_bytes.load(Relaxed);
-        let result = operation();
-        let mut progress = abort_if_poisoned(self.progress.lock());
-        progress.operations.extract_if(.., |it| *it == started).next();
-        if self.has_room() || self.unwritten_bytes.load(Relaxed) < unwritten_bytes {
-            progress.drained = progress.now;
+        Operation { disk: self, started, unwritten_bytes: self.unwritten_bytes.load(Relaxed), is_sync: false }
+    }
+
+    pub(crate) fn begin_sync(&self) -> Operation<'_, T> {
+        let mut operation = self.begin();
+        operation.is_sync = true;
+        operation
+    }
+
+    fn report(&self, data_dir: &Path) -> DiskReport {
+        let now = self.clock.now();
+        let ago_ms = |time: Duration| as_ms(now.saturating_sub(time));
+        let progress = abort_if_poisoned(self.progress.lock());
+        DiskReport {
+            path: data_dir.display().to_string(),
+            sync_us: progress.sync_times.summary(now).trimmed_mean(),
+            synced_ago_ms: progress.synced_at.map(ago_ms),
+            waiting_ms: progress.operations.first().map_or(0, |(_, started)| ago_ms(*started)),
+            longest_ms: progress.operation_times.summary(now).max / 1_000,
+            bytes_per_second: progress.appended_bytes.rate(now),
         }
-        drop(progress);
-        if self.has_room() {
-            self.room.notify_waiters();
-        }
-        result
     }
 
     /// Runs an operation that can take long on a working disk, such as a repair. Blocks.
@@ -202,20 +273,24 @@ impl<T> DiskQueues<T> {
         result
     }
 
-    /// Whether a small write must be [watched](Self::watch) in place of a long operation.
-    pub(crate) fn needs_probe(&self) -> bool {
+    /// Whether a small write must be watched in place of a long operation, or of real syncs. An
+    /// idle disk needs that only if the controller compares it with those of other brokers.
+    pub(crate) fn needs_probe(&self, has_peers: bool) -> bool {
+        let synced_at = abort_if_poisoned(self.progress.lock()).synced_at;
         self.long_operations.load(Relaxed) > 0
+            || has_peers && synced_at.is_none_or(|at| self.clock.now() >= at + PROBE_AFTER)
     }
 
     /// Decides whether the disk is stalled. Returns the result if it has changed.
     pub(crate) fn check_progress(&self) -> Option<bool> {
         let mut progress = abort_if_poisoned(self.progress.lock());
         progress.now += 1;
+        progress.appended_bytes.add(self.clock.now(), self.appended_bytes.swap(0, Relaxed));
         // The batches of fenced logs can take all room without any running operation.
         if self.has_room() {
             progress.drained = progress.now;
         }
-        let oldest = progress.operations.first().map_or(progress.drained, |it| progress.drained.min(*it));
+        let oldest = progress.operations.first().map_or(progress.drained, |it| progress.drained.min(it.0));
         let was_stalled = self.is_stalled();
         self.idle_checks.store(progress.now - oldest, Relaxed);
         let is_stalled = self.is_stalled();
@@ -236,7 +311,7 @@ mod tests {
 
     #[test]
     fn one_hanging_operation_is_a_stall_but_many_slow_ones_are_not() {
-        let disk = DiskQueues::new(100, 1);
+        let disk = DiskQueues::new(100, 1, RunningClock::default());
         for _ in 0..3 {
             disk.watch(|| assert!((0..STALL_CHECKS).all(|_| disk.check_progress().is_none())));
         }
@@ -251,7 +326,7 @@ mod tests {
     #[test]
     fn appends_wait_for_room_and_fail_without_progress() {
         for drains in [true, false] {
-            let disk = DiskQueues::new(100, 1);
+            let disk = DiskQueues::new(100, 1, RunningClock::default());
             disk.unwritten_bytes.store(100, Relaxed);
             let mut wait = Box::pin(disk.wait_for_room(Patience::Producer));
             assert!((&mut wait).now_or_never().is_none());

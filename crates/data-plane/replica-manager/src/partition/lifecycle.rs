@@ -23,7 +23,7 @@ impl Partition {
     /// metadata. Returns whether the log is closed.
     pub(crate) fn close_if_replaceable(self: &Arc<Self>, current: &Metadata) -> bool {
         let me = self.services.settings.broker_id;
-        let metadata = PartitionMetadata { partition: current.clone(), online: BTreeMap::new() };
+        let metadata = PartitionMetadata::new(current.clone(), BTreeMap::new());
         let Some(opening) = self.try_opening() else { return false };
         let mut state = self.lock();
         if state.is_checked_out() {

@@ -24,6 +24,7 @@ pub(crate) mod history;
 pub(crate) mod idle_replicas;
 pub(crate) mod integrity;
 mod lifecycle;
+pub(crate) mod links;
 pub(crate) mod lookup;
 pub(crate) mod name;
 pub(crate) mod now;

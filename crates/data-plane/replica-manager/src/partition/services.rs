@@ -10,9 +10,10 @@ use std::{
 use commit_log::{OpenFiles, disk::Disk};
 use common::{BrokerId, PartitionId, TopicId};
 use metadata_cache::{broker_config::LiveConfig, wall_clock::WallClock};
+use metadata_core::health::{HealthReport, ProcessReport};
 use replica::PartitionMetadata;
 use runtime::{
-    blocking,
+    RunningClock, blocking,
     budget::PoolCollector,
     clock::{self, MonotonicClock},
     lock::abort_if_poisoned,
@@ -22,7 +23,7 @@ use tokio::sync::Notify;
 
 use super::{
     IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
-    decompression::Decompression, disk_queues::SyncQueues, now::Now, session::Session,
+    decompression::Decompression, disk_queues::SyncQueues, links::Links, now::Now, session::Session,
     tier_access::TierAccess,
 };
 use crate::disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks};
@@ -85,6 +86,7 @@ pub struct Services {
     pub(crate) confirmations: Confirmations,
     pub(crate) disks: Arc<Disks>,
     pub(crate) session: Session,
+    pub(crate) links: Links,
     /// Unset until replication has started.
     peers: OnceLock<Peers>,
     clock: MonotonicClock,
@@ -119,6 +121,7 @@ impl Services {
             confirmations: Confirmations::default(),
             disks: Arc::default(),
             session: Session::new(clock),
+            links: Links::default(),
             peers: OnceLock::new(),
             clock,
             wall_clock: WallClock::new(clock),
@@ -150,6 +153,13 @@ impl Services {
     /// Returns the current settings of the broker.
     pub fn config(&self) -> &LiveConfig {
         &self.config
+    }
+
+    /// Returns the measurements of this process, its disks and its links. Waits for none of them.
+    pub fn health(&self, clock: &RunningClock) -> HealthReport {
+        let process =
+            ProcessReport { timer_delay_us: clock.timer_delay_us(), cpu_percent: clock.cpu_percent() };
+        HealthReport { process, disks: self.syncs.reports(), links: self.links.reports() }
     }
 
     /// Adds the pools of all partitions to the metrics.

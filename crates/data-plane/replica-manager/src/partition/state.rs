@@ -38,14 +38,18 @@ impl DesiredState {
     ) -> Option<Self> {
         let index = usize::try_from(id.0).ok()?;
         let partition = topic.partitions.get(index)?;
-        let online = image.read(|state| {
+        let metadata = image.read(|state| {
             let online = |id: &BrokerId| {
                 let broker = state.broker(*id).filter(|broker| broker.status == BrokerStatus::Online)?;
                 Some((*id, broker.broker_epoch))
             };
-            partition.replicas.iter().filter_map(online).collect_tree()
+            let demoted = |id: &BrokerId| Some((*id, state.broker(*id)?.impairment()?));
+            PartitionMetadata {
+                partition: partition.clone(),
+                online: partition.replicas.iter().filter_map(online).collect_tree(),
+                demoted: partition.replicas.iter().filter_map(demoted).collect(),
+            }
         });
-        let metadata = PartitionMetadata { partition: partition.clone(), online };
         Some(Self { metadata, config: Arc::clone(config) })
     }
 }

@@ -7,7 +7,7 @@
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use common::{BrokerEpoch, BrokerId};
+use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus};
 use kafka_client::{Address, ConnectionOptions};
 use kafka_wire::{
     decode_response, encode_request,
@@ -31,7 +31,10 @@ use super::{
     receiver::Receiver,
     retry::BACK_OFF,
 };
-use crate::{cleanup::cleaner::Cleaner, partition::throttle::Quota};
+use crate::{
+    cleanup::cleaner::Cleaner,
+    partition::{Services, links::Link, throttle::Quota},
+};
 
 /// The version of the Fetch request that opens a stream.
 const HANDSHAKE_VERSION: i16 = 17;
@@ -41,6 +44,7 @@ const HANDSHAKE_VERSION: i16 = 17;
 pub(super) struct FetcherContext {
     pub(super) options: ReplicationOptions,
     pub(super) image: SharedImage,
+    pub(super) services: Arc<Services>,
     pub(super) link: ControllerHandle,
     pub(super) suspicions: SuspicionReporter,
     pub(super) cleaner: Arc<Cleaner>,
@@ -56,17 +60,28 @@ pub(super) struct Fetcher {
     pub(super) proof: Bytes,
     pub(super) context: FetcherContext,
     pub(super) assignment: Arc<Assignment>,
+    pub(super) link: Arc<Link>,
 }
 
 impl Fetcher {
-    /// Keeps a connection while the leader has partitions. Runs until it is dropped.
+    /// Whether the leader has partitions for this broker, or is demoted. In that case, only this
+    /// connection can show that the link works again.
+    fn is_needed(&self) -> bool {
+        let is_demoted = |it: &Broker| it.status == BrokerStatus::Online && it.demotion.is_some();
+        self.assignment.len() > 0
+            || self.context.image.read(|state| state.broker(self.leader).is_some_and(is_demoted))
+    }
+
+    /// Keeps a connection while it is needed. Runs until it is dropped.
     pub(super) async fn run(self) {
         let mut failures = 0_u32;
         loop {
-            if self.assignment.len() == 0 {
+            if !self.is_needed() {
+                self.link.set_last_message(None);
                 self.assignment.wait_for_addition().await;
                 failures = 0;
             }
+            self.link.expect_messages();
             let ended = tokio::select! {
                 biased;
                 ended = self.connect_and_follow(&mut failures) => ended,
@@ -75,9 +90,10 @@ impl Fetcher {
             };
             let Err(error) = ended else { continue };
             self.context.metrics.failed_fetches.inc();
+            self.link.set_error(error.to_string());
             // A leader that shuts down closes its connections.
             let status = self.context.image.read(|state| state.broker(self.leader).map(|it| it.status));
-            if failures == 0 && status != Some(common::BrokerStatus::Draining) {
+            if failures == 0 && status != Some(BrokerStatus::Draining) {
                 tracing::warn!(
                     event = "replication.fetch_failed", leader = %self.leader, %error,
                     "cannot fetch from the leader",
@@ -97,10 +113,10 @@ impl Fetcher {
         let (address, epoch) = known.ok_or_else(|| {
             io::Error::other("the leader has no address in the metadata, or this broker is not registered")
         })?;
-        let connected = timeout(options.session_timeout, self.connect(&address, epoch)).await;
-        let mut stream = connected
-            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-            .map_err(|error| io::Error::other(format!("cannot connect to {address}: {error}")))?;
+        let mut stream =
+            transport::connect_within(&address.host, options.session_timeout, self.connect(&address, epoch))
+                .await
+                .map_err(|error| io::Error::other(format!("cannot connect to {address}: {error}")))?;
         tracing::debug!(event = "replication.connected", leader = %self.leader, %address, "connected to a leader");
         let started = Instant::now();
         let ended = self.follow(&mut stream, epoch).await;
@@ -142,7 +158,7 @@ impl Fetcher {
 
     /// Replicates until the connection fails, is no longer needed, or has an outdated broker epoch.
     async fn follow(&self, stream: &mut Stream, epoch: BrokerEpoch) -> io::Result<()> {
-        let FetcherContext { options, link, quota, metrics, .. } = &self.context;
+        let FetcherContext { options, link, quota, metrics, services, .. } = &self.context;
         let queued_bytes_max = usize::try_from(options.response_bytes_max).unwrap_or(usize::MAX);
         let (mut input, output) = stream.split();
         let mut inbox = Inbox::new(ConnectionOptions::default().response_bytes_max);
@@ -155,6 +171,7 @@ impl Fetcher {
         let mut heartbeat = pin!(sleep(options.heartbeat_interval));
         let mut is_heartbeat_due = true;
         let mut received_at = Instant::now();
+        let mut sampler = self.link.sampler();
         loop {
             while let Some(mut frame) = inbox.next_frame()? {
                 let message = LeaderMessage::decode(&mut frame).ok_or_else(invalid_message)?;
@@ -162,9 +179,11 @@ impl Fetcher {
             }
             receiver.run_round();
             if std::mem::take(&mut is_heartbeat_due) || receiver.throttled_bytes > 0 {
-                if self.assignment.len() == 0 || link.status().broker_epoch != Some(epoch) {
+                if !self.is_needed() || link.status().broker_epoch != Some(epoch) {
                     return Ok(());
                 }
+                self.link.set_last_message(Some(received_at));
+                sampler.sample(&output);
                 heartbeat.as_mut().reset(send_heartbeat(&mut receiver, quota, options.heartbeat_interval));
             }
             let is_blocked = !receiver.outbox.send(&output)?;
@@ -182,9 +201,12 @@ impl Fetcher {
                     is_heartbeat_due = true;
                     inbox.release_spare();
                     // Silence proves nothing while this side does not read.
+                    let silence = received_at.elapsed();
+                    // After a longer outage, TCP would retransmit only every few seconds.
+                    let is_cut_off = silence > options.session_timeout && !services.has_session();
                     if !has_room {
                         received_at = Instant::now();
-                    } else if received_at.elapsed() > options.socket_timeout {
+                    } else if is_cut_off || silence > options.socket_timeout {
                         return Err(io::Error::new(io::ErrorKind::TimedOut, "the leader does not respond"));
                     }
                 }

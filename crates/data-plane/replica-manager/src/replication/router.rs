@@ -91,6 +91,7 @@ pub fn start(replication: Replication, tasks: &Tasks) -> ReplicationMetrics {
         cleaner: Arc::clone(partitions.cleaner()),
         options,
         image,
+        services: Arc::clone(&services),
         link,
         suspicions,
         quota,
@@ -135,6 +136,7 @@ impl Router {
                 proof: self.context.link.proof_for(leader).to_bytes().into(),
                 context: self.context.clone(),
                 assignment: Arc::clone(&assignment),
+                link: self.context.services.links.to(leader),
             };
             self.tasks.spawn(TaskKind::Replication, "replication.fetcher", move |stop| async move {
                 stop.or(Box::pin(fetcher.run())).await;

@@ -58,6 +58,7 @@ pub async fn serve_follower(
 ) -> io::Result<Infallible> {
     let (mut input, output) = stream.split();
     let mut inbox = Inbox::new(HEAD_BYTES_MAX);
+    let mut sampler = host.services().links.to(follower.broker_id).sampler();
     let mut sender = Sender::new(host, follower, memory);
     let mut delay = pin!(sleep(OFFSETS_DELAY));
     let mut stall_check = pin!(sleep(STALL_TIMEOUT));
@@ -75,7 +76,11 @@ pub async fn serve_follower(
         while !needs_input && sender.accepts_messages() {
             match inbox.next_frame()? {
                 Some(mut frame) => {
-                    sender.handle(FollowerMessage::decode(&mut frame).ok_or_else(invalid_message)?)
+                    let message = FollowerMessage::decode(&mut frame).ok_or_else(invalid_message)?;
+                    if let FollowerMessage::Heartbeat(_) = message {
+                        sampler.sample(&output);
+                    }
+                    sender.handle(message);
                 }
                 None => needs_input = true,
             }

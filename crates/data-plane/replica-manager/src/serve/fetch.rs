@@ -266,8 +266,10 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         }
         let mut state = self.lock();
+        // Outside the ISR, a replica can stay behind indefinitely, and its consumers with it.
+        let is_in_sync = state.desired.metadata.partition.isr.contains(&self.services.settings.broker_id);
         let Running { log, replica, completeness, has_served_consumers, .. } = state.running()?;
-        if !completeness.may_follow() {
+        if !is_in_sync || !completeness.may_follow() {
             return Err(PartitionError::NotLeader);
         }
         replica.check_epoch(leader_epoch)?;

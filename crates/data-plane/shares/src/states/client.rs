@@ -216,15 +216,7 @@ impl ShareStateClient {
             self.shared.image.kafka_address_of(broker).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         let call =
             async { self.shared.connections.shared(broker, &address.into()).await?.call(request).await };
-        let response = tokio::select! {
-            biased;
-            response = call => response,
-            () = self.shared.image.wait_for_failure(broker) => {
-                self.shared.connections.forget(broker);
-                return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
-            }
-        };
-        response.map_err(|error| {
+        call.await.map_err(|error| {
             tracing::debug!(event = "share.state_request", %broker, "the state request failed: {error}");
             ErrorCode::COORDINATOR_NOT_AVAILABLE
         })

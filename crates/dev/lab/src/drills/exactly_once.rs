@@ -94,7 +94,7 @@ async fn inject(
             run.cluster.block_peers(victim, BlockedTraffic::Both)?;
             pause(random, FAULT_MS_MAX).await;
             run.cluster.heal();
-            Ok(())
+            run.restore_brokers().await
         }
         BrokerFault::DisconnectFromControllers => {
             run.cluster.disconnect_from_controllers(victim)?;

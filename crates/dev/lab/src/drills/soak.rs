@@ -102,7 +102,7 @@ pub(crate) async fn soak(run: &mut DrillRun<'_>, options: SoakOptions) -> Result
         );
     }
     run.cluster.wait_until_ready().await?;
-    run.wait_until_in_sync().await
+    run.restore_brokers().await
 }
 
 /// Starts faults of different kinds on different processes.

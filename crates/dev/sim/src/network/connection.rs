@@ -7,6 +7,8 @@ use std::{
     task::Waker,
 };
 
+use transport::TcpStatistics;
+
 /// The maximum number of bytes that one end has sent and the other has not read.
 const WINDOW_BYTES: usize = 256 * 1024;
 
@@ -91,6 +93,7 @@ pub(super) struct End {
     /// The connection breaks if the peer is unreachable for this long.
     pub(super) keepalive_ms: Option<u64>,
     unreachable_since_ms: Option<u64>,
+    pub(super) statistics: TcpStatistics,
 }
 
 impl Connection {
@@ -169,6 +172,7 @@ impl End {
             writer: None,
             keepalive_ms: None,
             unreachable_since_ms: None,
+            statistics: TcpStatistics::default(),
         }
     }
 

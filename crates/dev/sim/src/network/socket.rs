@@ -136,6 +136,10 @@ impl SimulatedSocket for Socket {
         self.with(|connection| connection.end_mut(self.side).keepalive_ms = Some(timeout_ms));
     }
 
+    fn statistics(&self) -> Option<transport::TcpStatistics> {
+        self.with(|connection| connection.end(self.side).statistics)
+    }
+
     fn peer_address(&self) -> SocketAddr {
         self.peer
     }

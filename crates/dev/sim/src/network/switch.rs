@@ -8,6 +8,7 @@ use std::{
     ops::RangeInclusive,
     sync::{Mutex, MutexGuard, PoisonError},
     task::Waker,
+    time::Duration,
 };
 
 use fastrand::Rng;
@@ -110,6 +111,16 @@ impl Network {
         self.state().links.slow_down((from, to), latency_ms, until_ms);
     }
 
+    /// Loses a tenth of the packets from one host to another until `until_ms`.
+    pub(crate) fn lose_packets(&self, from: Ipv4Addr, to: Ipv4Addr, until_ms: u64) {
+        self.state().links.lossy.insert((from, to), until_ms);
+    }
+
+    /// Holds back the data of all connections that `client` opens to `server`, until `until_ms`.
+    pub(crate) fn filter(&self, client: Ipv4Addr, server: Ipv4Addr, until_ms: u64) {
+        self.state().links.filtered.insert((client, server), until_ms);
+    }
+
     /// Ends all link faults.
     pub(crate) fn repair(&self) {
         self.state().links.repair();
@@ -189,7 +200,12 @@ impl NetworkState {
         if self.off.contains(&link.0) {
             return;
         }
-        let due_ms = self.now_ms + self.links.latency(link, self.now_ms);
+        let loss_ms = self.links.lose(link);
+        let statistics = &mut connection.end_mut(to.other()).statistics;
+        statistics.sent += 1;
+        statistics.lost += u32::from(loss_ms.is_some());
+        statistics.round_trip = Duration::from_millis(self.links.mean_round_trip_ms(link));
+        let due_ms = self.now_ms + self.links.latency(link, self.now_ms) + loss_ms.unwrap_or(0);
         connection.end_mut(to).push(due_ms, segment);
         self.due.push(Reverse((due_ms, id)));
     }
@@ -258,14 +274,16 @@ impl NetworkState {
         let (client, server) = link(connection, Side::Server);
         self.off.contains(&client)
             || self.off.contains(&server)
+            || self.links.filtered.contains_key(&(client, server))
             || self.links.is_blocked((client, server), self.now_ms)
             || self.links.is_blocked((server, client), self.now_ms)
     }
 
     fn next_segment(&mut self, id: u64, to: Side) -> Option<Segment> {
         let connection = self.connections.get_mut(&id)?;
+        let is_filtered = self.links.filtered.contains_key(&link(connection, Side::Server));
         let link = link(connection, to);
-        if self.off.contains(&link.1) || self.links.is_blocked(link, self.now_ms) {
+        if is_filtered || self.off.contains(&link.1) || self.links.is_blocked(link, self.now_ms) {
             return None;
         }
         connection.end_mut(to).pop(self.now_ms)

@@ -19,6 +19,8 @@ use tokio::sync::oneshot;
 use super::eventually;
 use crate::{
     cluster::{self, CLIENTS, KAFKA_PORT, address},
+    faults::{Fault, PlannedFault},
+    gray_failures::GrayFailure,
     invariants::Invariants,
     machine::Machine,
     plan::Plan,
@@ -248,6 +250,23 @@ impl SimCluster {
             }
         })
         .await;
+    }
+
+    /// Makes a broker slow or half connected for a while. Does not wait for the end.
+    pub async fn impair(&self, broker: u16, failure: GrayFailure, for_ms: u64) {
+        self.apply(broker, failure.lasting(for_ms)).await;
+    }
+
+    /// Lets each commit of a metadata node take longer for a while.
+    pub async fn slow_down_database(&self, node: u16, commit_ms: u64, for_ms: u64) {
+        self.apply(node, Fault::SlowDisk { commit_ms, for_ms }).await;
+    }
+
+    async fn apply(&self, server: u16, fault: Fault) {
+        let applied = self.change(move |simulation| {
+            simulation.apply(&PlannedFault { at_ms: simulation.now_ms, server, fault })
+        });
+        applied.await.expect("the fault changes no files");
     }
 
     /// Ends all faults of the network. The data that was held back arrives.

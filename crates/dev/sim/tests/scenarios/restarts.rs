@@ -16,7 +16,7 @@ use sim::{SimCluster, Stopwatch, eventually, scenario, scenario_with_nodes, slee
 
 use crate::support::{
     BrokerFixture,
-    metadata::{PUSH_MS, create_topic, delete_topic, wait_until_offline},
+    metadata::{PUSH_MS, create_topic, delete_topic, set_demotion, wait_until_offline},
 };
 
 const BROKERS: [u16; 3] = [101, 102, 103];
@@ -221,6 +221,8 @@ fn the_wait_ends_after_two_session_timeouts_without_a_controller() {
 
 /// Restarts broker 103 so that it cannot reach broker 101, and waits until it reports that.
 async fn restart_without_leader(cluster: &SimCluster) {
+    // Otherwise, the partition would get a leader that broker 103 can reach.
+    set_demotion(cluster, "off").await;
     cluster.crash(103).await;
     cluster.partition(101, 103).await;
     cluster.start(103).await;

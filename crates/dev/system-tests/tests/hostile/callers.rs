@@ -103,6 +103,7 @@ async fn forged_requests_to_controllers_change_nothing(cluster: &mut Cluster) {
             only_if_safe: false,
             deadline_is_near: false,
             partitions: None,
+            health: None,
         };
         api::heartbeat(victim, &request)
     };

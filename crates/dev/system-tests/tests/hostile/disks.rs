@@ -261,7 +261,10 @@ async fn a_frozen_disk_stops_only_the_writes_that_need_it_as_root() {
         write(&writer, topic, 0, b"meanwhile").await.unwrap();
         assert!(!is_in_sync(topic).await, "{topic}");
     }
-    testkit::wait_until("the only follower takes over", DEADLINE, async || !is_in_sync("pair").await).await;
+    testkit::wait_until("the only follower takes over", DEADLINE, async || {
+        metadata.call(&api::topic("pair")).await.unwrap().partitions[0].leader == Some(BrokerId(102))
+    })
+    .await;
     create_and_write("new", &[101, 102, 103]).await;
     eventually("a producer learns of the disk", DEADLINE, async || {
         let options =

@@ -160,6 +160,11 @@ async fn networks_of_brokers_fail() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_disk() {
+    assert_passes("slow-disk", 1, &[], Storage::Sqlite).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill_while_moving() {
     assert_passes("kill-while-moving", 3, &["--brokers", "5"], Storage::Sqlite).await;
 }

@@ -17,6 +17,8 @@ use super::{
 const S3_LONG: &str =
     "binary(=tier) | binary(=expiry) | test(/partition::tier::|interrupted_copies_change|backups::/)";
 
+const GRAY_FAILURES: &str = "scripts/bench/gray-failures.sh";
+
 /// A part of the long tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Part {
@@ -28,6 +30,8 @@ pub enum Part {
     PowerCut,
     /// Outages, failovers, poolers and maintenance on two versions of Postgres; needs root
     Postgres,
+    /// Slow and stalled disks, starved processes and broken links on three hosts; needs root
+    GrayFailures,
     /// Ten minutes of fuzzing
     Fuzz,
     /// All known bugs that the simulation must find
@@ -74,6 +78,7 @@ pub fn run(parts: &[Part]) -> Result<(), String> {
         matches!(
             part,
             Part::S3
+                | Part::GrayFailures
                 | Part::Suites
                 | Part::SchemaFormats
                 | Part::StreamsJudge
@@ -114,6 +119,14 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             command.arg("--no-capture").env("DMQ_POWER_CUTS", cuts)
         }),
         Part::Postgres => test_on_postgres(summary, build),
+        Part::GrayFailures if !debian::is_root() => {
+            summary.add_skipped("root", vec![GRAY_FAILURES.to_owned()])
+        }
+        Part::GrayFailures => summary.check("gray failures", || {
+            debian::install(&["iproute2", "nftables", "e2fsprogs"])?;
+            let mut script = process::command(GRAY_FAILURES);
+            process::run(script.args(["--systems", "dmq"]).env("DMQ", build.directory.join("dmq")))
+        }),
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
         Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
         Part::Sim => program("simulation", "sim", "--first-seed 1 --seeds 3000 --keep-going"),

@@ -26,6 +26,7 @@ const TOOLS: &[&str] = &[
 
 /// The only files that may access the operating system directly; all other code goes through them.
 const ALLOWED: &[&str] = &[
+    "crates/platform/transport/src/connector.rs",
     "crates/platform/runtime/src/blocking.rs",
     "crates/platform/runtime/src/clock.rs",
     "crates/platform/runtime/src/parent.rs",

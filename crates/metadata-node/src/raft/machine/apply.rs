@@ -159,7 +159,9 @@ struct EntryEffect {
 
 /// Whether a command is large, or changes the status of a broker.
 fn may_change_many_partitions(payload: &EntryPayload) -> bool {
-    use Command::{DrainBroker, FenceBrokers, GrantShutdown, RegisterBroker, RemoveBroker, UnfenceBroker};
+    use Command::{
+        DrainBroker, FenceBrokers, GrantShutdown, RegisterBroker, RemoveBroker, SetDemotion, UnfenceBroker,
+    };
     let EntryPayload::Normal(command) = payload else { return false };
     if payload_bytes(payload) > INLINE_BYTES_MAX {
         return true;
@@ -171,6 +173,7 @@ fn may_change_many_partitions(payload: &EntryPayload) -> bool {
         RegisterBroker { .. }
             | FenceBrokers { .. }
             | UnfenceBroker { .. }
+            | SetDemotion { .. }
             | DrainBroker { .. }
             | GrantShutdown { .. }
             | RemoveBroker { .. }

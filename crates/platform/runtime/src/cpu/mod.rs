@@ -29,4 +29,4 @@ pub use meter::{
 };
 pub(crate) use meter::{charged, metered};
 pub(crate) use scheduler::{CpuScheduler, is_pacing_enabled, write_metrics};
-pub(crate) use utilization::TICKS_PER_SECOND;
+pub(crate) use utilization::{TICKS_PER_SECOND, process_time};

@@ -20,10 +20,8 @@ pub(super) struct CpuTimes {
 
 impl CpuTimes {
     pub(super) fn read() -> Self {
-        let usage = getrusage(UsageWho::RUSAGE_SELF);
-        let micros = usage.map_or(0, |it| (it.user_time() + it.system_time()).num_microseconds());
         let idle = fs::read_to_string("/proc/stat").ok().and_then(|stat| idle_seconds(&stat));
-        Self { of_process: micros as f64 / 1e6, idle }
+        Self { of_process: process_time().as_secs_f64(), idle }
     }
 
     /// Returns the utilization of the machine, or that of the process's `cores` if it is higher.
@@ -33,6 +31,13 @@ impl CpuTimes {
         let of_machine = self.idle.zip(earlier.idle).map_or(0.0, |(now, then)| 1.0 - (now - then) / seconds);
         of_machine.max((self.of_process - earlier.of_process) / seconds / cores)
     }
+}
+
+/// Returns the CPU time that all threads of this process have used.
+pub(crate) fn process_time() -> Duration {
+    let usage = getrusage(UsageWho::RUSAGE_SELF);
+    let micros = usage.map_or(0, |it| (it.user_time() + it.system_time()).num_microseconds());
+    Duration::from_micros(micros.unsigned_abs())
 }
 
 pub(super) fn idle_seconds(stat: &str) -> Option<f64> {

@@ -81,7 +81,7 @@ impl Tasks {
     /// Returns the clock for the sessions and leases of clients. The first call starts its task.
     pub fn running_clock(&self) -> RunningClock {
         let start = || {
-            let clock = RunningClock::new();
+            let clock = RunningClock::default();
             let ticking = clock.clone();
             self.spawn(TaskKind::Observer, "clock", |_stop| async move { ticking.run().await });
             clock

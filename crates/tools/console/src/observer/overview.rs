@@ -78,6 +78,7 @@ pub(super) struct BrokerRow {
     last_heartbeat: Option<u64>,
     /// Whether the broker is ONLINE, but the last request for its metrics failed.
     is_silent: bool,
+    is_demoted: bool,
     size_bytes: Option<f64>,
     disk_free_bytes: Option<f64>,
     disk_bytes: Option<f64>,
@@ -137,6 +138,7 @@ impl BrokerRow {
             replica_partitions: broker.replica_partitions,
             last_heartbeat: broker.last_heartbeat,
             is_silent,
+            is_demoted: broker.demotion.as_ref().is_some_and(|it| !it.report_only),
             size_bytes: counters.map(|counters| counters.size_bytes),
             disk_free_bytes: disk.map(|counters| counters.disk_free_bytes),
             disk_bytes: disk.map(|counters| counters.disk_bytes),

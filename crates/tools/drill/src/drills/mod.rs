@@ -8,3 +8,4 @@ pub mod partition_leaders;
 pub(crate) mod quorum;
 pub mod random_kills;
 pub mod rolling_restart;
+pub(crate) mod slow_disk;

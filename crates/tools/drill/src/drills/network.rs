@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use common::{BrokerId, BrokerStatus, PartitionId};
+use common::{BrokerId, BrokerStatus};
 use local_cluster::wait_for;
 
 use super::partition_leaders::find_leader;
@@ -47,27 +47,20 @@ pub(crate) async fn disconnect_from_cluster(run: &mut DrillRun<'_>) -> Result<()
 
 /// Blocks traffic between a broker and all other brokers. Controllers and clients still reach it.
 ///
-/// The broker stays ONLINE and remains the leader, but cannot replicate. It must not acknowledge
-/// any record until the network is healed. Partitions led by other brokers must remain available
-/// without it.
+/// The broker stays ONLINE, but cannot replicate. It must not acknowledge any record, and all
+/// partitions must become available without it.
 pub(crate) async fn block_peers(run: &mut DrillRun<'_>, blocked: BlockedTraffic) -> Result<(), DrillError> {
-    let (victim, led) = find_leader(run).await?;
-    let others: Vec<PartitionId> =
-        run.record_partitions().into_iter().filter(|partition| !led.contains(partition)).collect();
+    let (victim, _) = find_leader(run).await?;
     let fault = Instant::now();
     run.cluster.block_peers(victim, blocked)?;
     let since = run.mark_records()?;
-    let (written, read) = run.wait_for_records(&since, &others).await?;
-    run.add_timing("producers' outage, partitions of other leaders", written.duration_since(fault));
-    run.add_timing("consumer's outage, partitions of other leaders", read.duration_since(fault));
+    run.wait_for_demotion(victim, true).await?;
+    let (written, read) = run.wait_for_records(&since, &run.record_partitions()).await?;
+    run.add_timing("producers' outage", written.duration_since(fault));
+    run.add_timing("consumer's outage", read.duration_since(fault));
     run.cluster.heal();
     let healed = Instant::now();
-    let (written, read) = run.wait_for_records(&since, &led).await?;
-    let written = written.duration_since(fault);
-    run.add_timing("producers' outage, partitions of the broker that is cut off", written);
-    let read = read.duration_since(fault);
-    run.add_timing("consumer's outage, partitions of the broker that is cut off", read);
-    run.wait_until_in_sync().await?;
+    run.restore_brokers().await?;
     run.add_timing("all replicas are in sync after healing", healed.elapsed());
     Ok(())
 }

@@ -210,6 +210,15 @@ impl RecordHistory {
         };
         partitions.into_iter().filter_map(gap).max()
     }
+
+    /// Returns a percentile of the time that writes took, among those that began in `period` and
+    /// have ended.
+    pub fn latency(&self, period: impl std::ops::RangeBounds<Instant>, percent: usize) -> Option<Duration> {
+        let sent = self.sent.iter().filter(|sent| period.contains(&sent.begun));
+        let mut times: Vec<Duration> = sent.map(|sent| sent.ended.duration_since(sent.begun)).collect();
+        times.sort_unstable();
+        times.get(times.len().checked_sub(1)? * percent / 100).copied()
+    }
 }
 
 fn acknowledged(sent: &[SentRecord], partition: PartitionId) -> impl Iterator<Item = &SentRecord> {

@@ -3,11 +3,14 @@
 use std::time::{Duration, Instant};
 
 use common::{BrokerId, BrokerStatus, MetadataVersion, NodeId};
+use http_api::broker_configs::AlterBrokerConfigsRequest;
 use local_cluster::{Leadership, Observer, wait_for};
 use metadata_client::api;
+use settings::broker_config::BROKER_DEMOTION;
 
 use super::{DEADLINE, Observations, final_checks, keys, records};
 use crate::{
+    client::patient_client,
     cluster::DrillCluster,
     error::DrillError,
     keys::workload::KeyWorkload,
@@ -17,6 +20,9 @@ use crate::{
 
 /// Number of writes that must be acknowledged before the first fault and after the last.
 const WARM_UP_WRITES: usize = 20;
+
+/// The time for which the controller observes a repaired broker after its first demotion.
+const PROBATION: Duration = Duration::from_secs(30);
 
 /// One run of a drill.
 pub struct DrillRun<'a> {
@@ -141,6 +147,39 @@ impl<'a> DrillRun<'a> {
             }
         });
         wait.await.map_err(DrillError::failed)
+    }
+
+    /// Waits until a broker is demoted, or until it no longer is.
+    pub(crate) async fn wait_for_demotion(
+        &self,
+        broker: BrokerId,
+        is_demoted: bool,
+    ) -> Result<(), DrillError> {
+        let condition = format!("broker {broker} is {}", if is_demoted { "demoted" } else { "restored" });
+        let wait = wait_for(&condition, PROBATION + DEADLINE, async || {
+            let info = patient_client(&self.observer).call(&api::broker(broker)).await;
+            let demotion = info.map_err(|error| error.to_string())?.demotion;
+            if demotion.is_some() == is_demoted {
+                Ok(())
+            } else {
+                Err(format!("its demotion is {demotion:?}"))
+            }
+        });
+        wait.await.map_err(DrillError::failed)
+    }
+
+    /// Ends all demotions without their probation, and waits until the replicas are in sync.
+    pub async fn restore_brokers(&self) -> Result<(), DrillError> {
+        for value in [Some("off".to_owned()), None] {
+            let request =
+                AlterBrokerConfigsRequest { configs: [(BROKER_DEMOTION.name().to_owned(), value)].into() };
+            patient_client(&self.observer).call(&api::alter_broker_configs(None, &request)).await?;
+            for broker in self.cluster.brokers()? {
+                self.wait_for_demotion(broker, false).await?;
+            }
+            self.wait_until_in_sync().await?;
+        }
+        Ok(())
     }
 
     /// Ends the run. The workloads must still make progress. Then their histories are compared with

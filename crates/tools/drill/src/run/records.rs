@@ -105,7 +105,7 @@ pub(super) async fn finish(
 }
 
 impl DrillRun<'_> {
-    fn record_workload(&self) -> Result<&RecordWorkload, DrillError> {
+    pub(crate) fn record_workload(&self) -> Result<&RecordWorkload, DrillError> {
         self.records.as_ref().ok_or_else(|| DrillError::usage("this drill needs brokers"))
     }
 

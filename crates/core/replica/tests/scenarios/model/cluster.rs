@@ -110,6 +110,11 @@ pub(crate) enum Step {
     Unfence {
         node: u8,
     },
+    /// The controller demotes a broker, or restores it.
+    Demote {
+        node: u8,
+        cause: Option<common::DemotionCause>,
+    },
     Drain {
         node: u8,
     },
@@ -261,6 +266,7 @@ impl Cluster {
                     self.controller.unfence(BROKERS[usize::from(node)]);
                 }
             }
+            Step::Demote { node, cause } => self.controller.demote(BROKERS[usize::from(node)], cause),
             Step::Drain { node } => self.controller.drain(BROKERS[usize::from(node)]),
             Step::ElectPreferred => self.controller.elect_preferred(),
             Step::DeleteOld { node, records } => self.delete_old(node.into(), records),
@@ -275,6 +281,7 @@ impl Cluster {
             self.reopen_log(index, 0);
             self.start(index);
             self.controller.unfence(*id);
+            self.controller.demote(*id, None);
             if !self.controller.metadata().online.contains_key(id) {
                 // The broker is draining. Only a new process ends that.
                 self.crash(index, 0);

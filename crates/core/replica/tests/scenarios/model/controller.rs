@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use common::{
-    BrokerEpoch, BrokerId, BrokerStatus, ClusterId, IncarnationId, MetadataVersion, Partition, PartitionId,
-    TopicId, TopicName,
+    BrokerEpoch, BrokerId, BrokerStatus, ClusterId, Demotion, DemotionCause, IncarnationId, MetadataVersion,
+    Partition, PartitionId, TopicId, TopicName,
 };
 use metadata_core::{
     Command, CommandOutcome, Proposal, Rejection, State,
@@ -52,6 +52,7 @@ impl Controller {
         PartitionMetadata {
             partition: self.partition().clone(),
             online: online.map(|broker| (broker.broker_id, broker.broker_epoch)).collect(),
+            demoted: self.state.brokers().filter_map(|it| Some((it.broker_id, it.impairment()?))).collect(),
         }
     }
 
@@ -92,6 +93,17 @@ impl Controller {
     pub(crate) fn drain(&mut self, broker_id: BrokerId) {
         let broker_epoch = self.broker_epoch_of(broker_id);
         self.apply(Command::DrainBroker { broker_id, broker_epoch }, None).unwrap();
+    }
+
+    pub(crate) fn demote(&mut self, broker_id: BrokerId, cause: Option<DemotionCause>) {
+        let broker_epoch = self.broker_epoch_of(broker_id);
+        let demotion = cause.map(|cause| Demotion {
+            cause,
+            evidence: String::new(),
+            probation_ms: 0,
+            report_only: false,
+        });
+        self.apply(Command::SetDemotion { broker_id, broker_epoch, demotion }, None).unwrap();
     }
 
     pub(crate) fn elect_preferred(&mut self) {

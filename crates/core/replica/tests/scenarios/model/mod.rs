@@ -10,7 +10,16 @@ mod cluster;
 mod controller;
 
 use cluster::{Cluster, Step};
+use common::DemotionCause;
 use proptest::prelude::*;
+
+static CAUSES: [Option<DemotionCause>; 5] = [
+    None,
+    None,
+    Some(DemotionCause::SlowDisk),
+    Some(DemotionCause::BrokenLink),
+    Some(DemotionCause::UnreachableListener),
+];
 
 /// Random steps, weighted by their frequency.
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -41,6 +50,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => node.clone().prop_map(|node| Step::Fence { node }),
         5 => node.clone().prop_map(|node| Step::Unfence { node }),
         1 => node.clone().prop_map(|node| Step::Drain { node }),
+        4 => (node.clone(), prop::sample::select(&CAUSES)).prop_map(|(node, cause)| Step::Demote { node, cause }),
         2 => Just(Step::ElectPreferred),
         1 => (node, 1..4_u8).prop_map(|(node, records)| Step::DeleteOld { node, records }),
     ];

@@ -96,9 +96,9 @@ fn long_work_needs_a_probe_but_is_not_a_stall() {
     let replica = leader(&SimDisk::new(), &[]);
     let disk = replica.disk();
     during_checkout(&replica, || {
-        assert!((0..100).all(|_| disk.check_progress().is_none() && disk.needs_probe()));
+        assert!((0..100).all(|_| disk.check_progress().is_none() && disk.needs_probe(false)));
     });
-    assert!(!disk.needs_probe());
+    assert!(!disk.needs_probe(false));
 }
 
 #[test]

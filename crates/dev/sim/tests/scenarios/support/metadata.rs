@@ -3,6 +3,7 @@
 use common::{BrokerId, BrokerStatus, PartitionId, TopicId, TopicName};
 use http_api::{
     AlterTopicRequest, CreateTopicRequest, TopicInfo,
+    broker_configs::AlterBrokerConfigsRequest,
     reassignments::{ReassignRequest, ReassignmentRequest},
 };
 use metadata_client::api;
@@ -82,4 +83,9 @@ pub(crate) async fn wait_until_offline(cluster: &SimCluster, broker: i32) {
         cluster.call(api::broker(BrokerId(broker))).await.status == BrokerStatus::Offline
     })
     .await;
+}
+
+pub(crate) async fn set_demotion(cluster: &SimCluster, mode: &str) {
+    let configs = [("broker.demotion".to_owned(), Some(mode.to_owned()))].into();
+    cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
 }

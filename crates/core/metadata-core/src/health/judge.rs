@@ -1,0 +1,237 @@
+//! Decides when a broker is demoted and restored.
+//!
+//! Only the decisions are replicated. A new controller begins without reports, and starts each
+//! probation again. Times are milliseconds on a clock that never decreases.
+
+use std::collections::BTreeMap;
+
+use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Demotion, DemotionCause, Impairment};
+use settings::broker_config::BROKER_DEMOTION;
+
+use super::{
+    HealthReport, ListenerProbe,
+    symptoms::{self, Observation, Symptom},
+};
+use crate::{Command, State};
+
+/// Shorter sessions do not make the judgement more eager.
+const SESSION_MIN_MS: u64 = 3_000;
+
+/// How long a broker must be slow. A single delay stays in the reports for up to 3 s.
+const SLOW_FOR_MS: u64 = 4_000;
+
+/// A load balancer or a name can take a moment to follow a restarted broker.
+const UNREACHABLE_FOR_MS: u64 = 10_000;
+
+/// The first probation. Each relapse doubles it, which allows six demotions in [`MEMORY_MS`].
+const PROBATION_MS: u64 = 30_000;
+const PROBATION_MAX_MS: u64 = 32 * PROBATION_MS;
+
+/// A demotion is a relapse if the previous one has ended within this time.
+const MEMORY_MS: u64 = 30 * 60_000;
+
+/// The evidence contains paths and errors from the reports.
+const EVIDENCE_CHARS_MAX: usize = 1_000;
+
+/// The controller's knowledge about the health of the brokers.
+#[derive(Debug)]
+pub struct HealthJudge {
+    session_ms: u64,
+    /// By registration, so that a restart ends the history of a broker.
+    cases: BTreeMap<(BrokerId, BrokerEpoch), Case>,
+}
+
+/// The result of [`HealthJudge::judge`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Judgement {
+    /// The next demotion or restoration. It is returned again until it is applied.
+    pub command: Option<Command>,
+    /// Whether most brokers have slow disks or timers, so that no demotion can help.
+    pub is_overloaded: bool,
+}
+
+#[derive(Debug, Default)]
+struct Case {
+    /// The latest report, with its time.
+    report: Option<(HealthReport, u64)>,
+    /// The start of the reports without a gap.
+    steady_since_ms: u64,
+    listeners: Option<Vec<ListenerProbe>>,
+    /// The latest run of symptoms.
+    episode: Option<Episode>,
+    /// The time at which this judge first saw the current demotion.
+    demoted_since_ms: Option<u64>,
+    /// The latest probation, and the last time at which it applied.
+    probation: Option<(u64, u64)>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Episode {
+    cause: DemotionCause,
+    first_ms: u64,
+    last_ms: u64,
+}
+
+impl HealthJudge {
+    /// Creates a judge without reports. Its limits for silence grow with the session timeout.
+    pub fn new(session_timeout_ms: u64) -> Self {
+        Self { session_ms: session_timeout_ms.max(SESSION_MIN_MS), cases: BTreeMap::new() }
+    }
+
+    /// The age at which a report says nothing about the present.
+    fn report_age_max_ms(&self) -> u64 {
+        self.session_ms / 2
+    }
+
+    /// Records the report in a heartbeat.
+    pub fn record(&mut self, now_ms: u64, registration: (BrokerId, BrokerEpoch), report: HealthReport) {
+        let age_max_ms = self.report_age_max_ms();
+        let case = self.cases.entry(registration).or_default();
+        if case.report.replace((report, now_ms)).is_none_or(|(_, at_ms)| now_ms > at_ms + age_max_ms) {
+            case.steady_since_ms = now_ms;
+        }
+    }
+
+    /// Records the controller's attempts to connect to all addresses of a broker.
+    pub fn record_listeners(&mut self, registration: (BrokerId, BrokerEpoch), probes: Vec<ListenerProbe>) {
+        self.cases.entry(registration).or_default().listeners = Some(probes);
+    }
+
+    /// Whether the next report of any broker can decide a demotion.
+    pub fn has_suspects(&self) -> bool {
+        self.cases.values().any(|case| case.report.as_ref().is_some_and(|(report, _)| report.is_suspicious()))
+    }
+
+    /// Whether leadership may return to a broker: its listeners were probed, and it has no symptom.
+    pub fn may_lead(&self, now_ms: u64, broker: &Broker) -> bool {
+        self.case(broker).is_some_and(|case| {
+            case.listeners.is_some()
+                && case.episode.is_none_or(|it| now_ms > it.last_ms + self.report_age_max_ms())
+        })
+    }
+
+    /// Compares the latest reports. Call this at least once a second.
+    pub fn judge(&mut self, now_ms: u64, state: &State) -> Judgement {
+        self.cases.retain(|(id, epoch), _| state.broker(*id).is_some_and(|it| it.broker_epoch == *epoch));
+        let mode = state.broker_configs().cluster_wide().get(BROKER_DEMOTION.name());
+        let mode = BROKER_DEMOTION.read(mode.map(String::as_str));
+        let observed: Vec<_> = state.brokers().filter_map(|broker| self.observe(now_ms, broker)).collect();
+        let reporting: Vec<BrokerId> = observed.iter().map(|it| it.broker.broker_id).collect();
+        let slow = observed.iter().filter(|it| it.report.is_slow()).count();
+        let symptoms =
+            if mode == "off" { BTreeMap::new() } else { symptoms::find(&observed, self.session_ms) };
+        let is_overloaded = symptoms.is_empty() && slow > 1 && 2 * slow > observed.len();
+        let gap_max_ms = self.report_age_max_ms();
+        for broker in state.brokers() {
+            let case = self.cases.entry((broker.broker_id, broker.broker_epoch)).or_default();
+            if !reporting.contains(&broker.broker_id) {
+                case.steady_since_ms = now_ms;
+            }
+            case.update(now_ms, broker, symptoms.get(&broker.broker_id), gap_max_ms);
+        }
+        let command = state.brokers().find_map(|broker| {
+            let Broker { broker_id, broker_epoch, .. } = *broker;
+            let case = self.case(broker)?;
+            let report_only = mode == "report";
+            let current = broker.demotion.as_deref();
+            let symptom = symptoms.get(&broker_id);
+            let demotion = match symptom
+                .filter(|it| case.justifies(now_ms, it, current) && self.can_spare(now_ms, state, broker, it))
+            {
+                Some(Symptom { cause, evidence }) => {
+                    let evidence =
+                        evidence.chars().filter(|it| !it.is_control()).take(EVIDENCE_CHARS_MAX).collect();
+                    let probation_ms =
+                        current.map_or_else(|| case.next_probation_ms(now_ms), |it| it.probation_ms);
+                    Some(Demotion { cause: *cause, evidence, probation_ms, report_only })
+                }
+                None => match current? {
+                    it if mode == "off" || case.good_for_ms(now_ms) >= it.probation_ms => None,
+                    // The ISRs need this broker in place of one that has failed since.
+                    _ if self.is_repaired(now_ms, case)
+                        && self.cases.values().any(|it| it.demoted_since_ms > case.demoted_since_ms) =>
+                    {
+                        None
+                    }
+                    it if it.report_only != report_only => Some(Demotion { report_only, ..it.clone() }),
+                    _ => return None,
+                },
+            };
+            Some(Command::SetDemotion { broker_id, broker_epoch, demotion })
+        });
+        Judgement { command, is_overloaded }
+    }
+
+    fn case(&self, broker: &Broker) -> Option<&Case> {
+        self.cases.get(&(broker.broker_id, broker.broker_epoch))
+    }
+
+    fn is_repaired(&self, now_ms: u64, case: &Case) -> bool {
+        case.good_for_ms(now_ms) > self.report_age_max_ms()
+    }
+
+    /// Whether enough brokers remain: one if `broker` blocks writes, and otherwise half of them.
+    fn can_spare(&self, now_ms: u64, state: &State, broker: &Broker, symptom: &Symptom) -> bool {
+        let online = || state.brokers().filter(|it| it.status == BrokerStatus::Online);
+        let works = |it: &&Broker| {
+            it.demotion.is_none() || self.case(it).is_some_and(|case| self.is_repaired(now_ms, case))
+        };
+        let remaining = online().filter(|it| it.broker_id != broker.broker_id).filter(works).count();
+        remaining > 0
+            && (symptom.cause.impairment() == Impairment::Blocked || 2 * remaining >= online().count())
+    }
+
+    fn observe<'a>(&'a self, now_ms: u64, broker: &'a Broker) -> Option<Observation<'a>> {
+        let case = self.case(broker)?;
+        let (report, at_ms) = case.report.as_ref()?;
+        let age_ms = now_ms.saturating_sub(*at_ms);
+        (broker.status == BrokerStatus::Online && age_ms <= self.report_age_max_ms()).then(|| Observation {
+            broker,
+            report,
+            listeners: case.listeners.as_deref().unwrap_or_default(),
+            age_ms,
+            steady_ms: at_ms.saturating_sub(case.steady_since_ms),
+        })
+    }
+}
+
+impl Case {
+    fn update(&mut self, now_ms: u64, broker: &Broker, symptom: Option<&Symptom>, gap_max_ms: u64) {
+        if let Some(&Symptom { cause, .. }) = symptom {
+            let continued = self.episode.filter(|it| {
+                now_ms <= it.last_ms + gap_max_ms && it.cause.impairment() >= cause.impairment()
+            });
+            self.episode = Some(Episode {
+                cause,
+                first_ms: continued.map_or(now_ms, |it| it.first_ms),
+                last_ms: now_ms,
+            });
+        }
+        self.demoted_since_ms = broker.demotion.as_ref().map(|_| self.demoted_since_ms.unwrap_or(now_ms));
+        if let Some(demotion) = &broker.demotion {
+            self.probation = Some((demotion.probation_ms, now_ms));
+        }
+    }
+
+    /// Whether a symptom has lasted long enough, and is worse than the cause of `current`.
+    fn justifies(&self, now_ms: u64, symptom: &Symptom, current: Option<&Demotion>) -> bool {
+        let impairment = symptom.cause.impairment();
+        let needed_ms = match impairment {
+            Impairment::Unreachable => UNREACHABLE_FOR_MS,
+            Impairment::Slow => SLOW_FOR_MS,
+            Impairment::Blocked => 0,
+        };
+        self.episode.is_some_and(|it| now_ms >= it.first_ms + needed_ms)
+            && current.is_none_or(|it| it.cause.impairment() < impairment)
+    }
+
+    fn good_for_ms(&self, now_ms: u64) -> u64 {
+        let since_ms = self.episode.map(|it| it.last_ms).max(self.demoted_since_ms);
+        now_ms.saturating_sub(since_ms.unwrap_or(0).max(self.steady_since_ms))
+    }
+
+    fn next_probation_ms(&self, now_ms: u64) -> u64 {
+        let recent = self.probation.filter(|(_, at_ms)| now_ms < at_ms + MEMORY_MS);
+        recent.map_or(PROBATION_MS, |(previous_ms, _)| previous_ms.saturating_mul(2).min(PROBATION_MAX_MS))
+    }
+}

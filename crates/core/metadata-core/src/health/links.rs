@@ -1,0 +1,115 @@
+//! Attributes failing links to brokers.
+//!
+//! A link needs both of its ends, so the demotion of either one avoids it. The broker with the most
+//! failing links is chosen first, which approximates a minimum vertex cover.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::{BrokerId, DemotionCause};
+
+use super::{
+    LinkReport,
+    report::{ROUND_TRIP_FLOOR_US, SILENCE_FLOOR_MS},
+    symptoms::{LIGHT_BYTES_PER_SECOND, Observation, Symptom, is_similar_load, time},
+};
+
+/// The floor for a round trip between two racks. No distance explains a longer one.
+const DISTANT_ROUND_TRIP_FLOOR_US: u64 = 500_000;
+
+/// The maximum number of complaints in the evidence.
+const COMPLAINTS_MAX: usize = 3;
+
+struct Complaint {
+    /// The end that is demoted if nothing else points to one. A leader that cannot be reached may
+    /// still be able to follow, and a sender is the only one that has lost packets for certain.
+    suspect: BrokerId,
+    other: BrokerId,
+    symptom: Symptom,
+    /// Whether this is a silence that is still too short. The complaints about one broker arrive at
+    /// different times, and the first one alone would not show which end has failed.
+    is_early: bool,
+}
+
+impl Complaint {
+    fn other_end(&self, id: BrokerId) -> Option<BrokerId> {
+        if self.suspect == id { Some(self.other) } else { (self.other == id).then_some(self.suspect) }
+    }
+}
+
+/// Returns the brokers without which all other links work. None if that takes more than half.
+pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerId, Symptom> {
+    let reports = all.iter().flat_map(|own| own.report.links.iter().map(move |link| (own, link)));
+    let mut complaints: Vec<_> =
+        reports.filter_map(|(own, link)| complain(all, own, link, session_ms)).collect();
+    let mut found = BTreeMap::new();
+    while !complaints.is_empty() {
+        let rank = |it: &&Observation<'_>| {
+            let id = it.broker.broker_id;
+            let peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
+            (peers.len(), it.broker.demotion.is_some(), complaints.iter().any(|it| it.suspect == id))
+        };
+        let Some(id) = all.iter().max_by_key(rank).map(|it| it.broker.broker_id) else { break };
+        let own: Vec<_> = complaints.extract_if(.., |it| it.other_end(id).is_some()).collect();
+        let causes = own.iter().filter(|it| !it.is_early).map(|it| it.symptom.cause);
+        let Some(cause) = causes.max_by_key(|it| it.impairment()) else { continue };
+        let evidence =
+            own.iter().filter(|it| it.symptom.cause == cause).map(|it| it.symptom.evidence.as_str());
+        found.insert(
+            id,
+            Symptom { cause, evidence: evidence.take(COMPLAINTS_MAX).collect::<Vec<_>>().join("; ") },
+        );
+        if 2 * found.len() > all.len() {
+            return BTreeMap::new();
+        }
+    }
+    found
+}
+
+fn complain(
+    all: &[Observation<'_>],
+    own: &Observation<'_>,
+    link: &LinkReport,
+    session_ms: u64,
+) -> Option<Complaint> {
+    let (me, peer_id) = (own.broker.broker_id, link.peer);
+    let peer = all.iter().find(|it| it.broker.broker_id == peer_id && peer_id != me)?;
+    // A process that was down or paused explains the silence before its return.
+    let silent_ms = link.silent_ms.unwrap_or(0).min(own.steady_ms).min(peer.steady_ms);
+    if silent_ms >= SILENCE_FLOOR_MS.max(session_ms / 2) {
+        let silence = time(silent_ms.saturating_mul(1_000));
+        let error = link.error.as_deref().unwrap_or("no response");
+        let evidence = format!("broker {me} cannot fetch from broker {peer_id} for {silence} ({error})");
+        let symptom = Symptom { cause: DemotionCause::BrokenLink, evidence };
+        return Some(Complaint { suspect: peer_id, other: me, symptom, is_early: silent_ms < session_ms });
+    }
+    // A replica that catches up fills the queues of its network.
+    if is_busiest(all, own) || is_busiest(all, peer) {
+        return None;
+    }
+    let floor_us =
+        if own.broker.rack == peer.broker.rack { ROUND_TRIP_FLOOR_US } else { DISTANT_ROUND_TRIP_FLOOR_US };
+    let evidence = match (link.loss_percent(), link.round_trip_us.filter(|us| *us >= floor_us)) {
+        (Some(percent), _) => {
+            format!("the network loses {percent} % of the packets from broker {me} to broker {peer_id}")
+        }
+        (None, Some(us)) => {
+            format!("a network round trip between brokers {me} and {peer_id} takes {}", time(us))
+        }
+        (None, None) => return None,
+    };
+    Some(Complaint {
+        suspect: me,
+        other: peer_id,
+        symptom: Symptom { cause: DemotionCause::SlowLink, evidence },
+        is_early: false,
+    })
+}
+
+/// Whether a broker appends far more than any other one.
+fn is_busiest(all: &[Observation<'_>], own: &Observation<'_>) -> bool {
+    let load = |it: &Observation<'_>| {
+        it.report.disks.iter().map(|it| it.bytes_per_second).fold(0, u64::saturating_add)
+    };
+    let mut others = all.iter().filter(|it| it.broker.broker_id != own.broker.broker_id);
+    !others.any(|other| is_similar_load(load(own), load(other), LIGHT_BYTES_PER_SECOND))
+}

@@ -1,0 +1,234 @@
+use common::{
+    Broker, BrokerEpoch, BrokerId, BrokerStatus, ClusterId, DemotionCause, IncarnationId, MetadataVersion,
+};
+use uuid::Uuid;
+
+use super::*;
+use crate::{Command, Event, State};
+
+const HEARTBEAT_MS: u64 = 500;
+
+/// Brokers that send a report with each heartbeat, and the decisions about them.
+struct Cluster {
+    state: State,
+    judge: HealthJudge,
+    now_ms: u64,
+    /// `None` for a broker that sends no heartbeats.
+    reports: Vec<Option<HealthReport>>,
+    decisions: Vec<(u64, i32, Option<DemotionCause>)>,
+}
+
+fn healthy() -> HealthReport {
+    let disk =
+        DiskReport { sync_us: Some(1_000), synced_ago_ms: Some(5), longest_ms: 3, ..DiskReport::default() };
+    let process = ProcessReport { timer_delay_us: Some(1_000), cpu_percent: 20 };
+    HealthReport { process, disks: vec![disk], links: Vec::new() }
+}
+
+fn link(peer: i32) -> LinkReport {
+    LinkReport {
+        peer: BrokerId(peer),
+        silent_ms: None,
+        error: None,
+        round_trip_us: None,
+        sent_packets: 0,
+        lost_packets: 0,
+    }
+}
+
+impl Cluster {
+    /// Creates brokers with the ids 0, 1 and so on, which have been healthy for a while.
+    fn new(racks: &[&str]) -> Self {
+        let mut state = State::new(ClusterId("test".to_owned()));
+        for (id, rack) in (0..).zip(racks) {
+            let broker = Broker {
+                broker_id: BrokerId(id),
+                broker_epoch: BrokerEpoch(id.into()),
+                incarnation_id: IncarnationId(Uuid::nil()),
+                directory_id: None,
+                directory_stamp: None,
+                disk_lost_at: None,
+                public_key: None,
+                host: "localhost".to_owned(),
+                port: 8081,
+                kafka_port: None,
+                listeners: Vec::new(),
+                rack: Some((*rack).to_owned()),
+                remote_storage: false,
+                capacity: None,
+                status: BrokerStatus::Online,
+                demotion: None,
+            };
+            state.evolve(MetadataVersion(1), &Event::BrokerRegistered { broker });
+        }
+        let reports = vec![Some(healthy()); racks.len()];
+        let mut cluster =
+            Self { state, judge: HealthJudge::new(3_000), now_ms: 0, reports, decisions: Vec::new() };
+        cluster.run(10_000);
+        cluster
+    }
+
+    fn report(&mut self, id: usize) -> &mut HealthReport {
+        self.reports[id].get_or_insert_with(healthy)
+    }
+
+    /// Returns the demoted brokers after this time.
+    fn run(&mut self, ms: u64) -> Vec<(i32, DemotionCause)> {
+        for _ in 0..ms / HEARTBEAT_MS {
+            self.now_ms += HEARTBEAT_MS;
+            for (id, report) in (0..).zip(self.reports.clone()) {
+                report.into_iter().for_each(|it| {
+                    self.judge.record(self.now_ms, (BrokerId(id), BrokerEpoch(id.into())), it)
+                });
+            }
+            while let Some(Command::SetDemotion { broker_id, broker_epoch, demotion }) =
+                self.judge.judge(self.now_ms, &self.state).command
+            {
+                self.decisions.push((self.now_ms, broker_id.0, demotion.as_ref().map(|it| it.cause)));
+                self.state.evolve(
+                    MetadataVersion(2),
+                    &Event::BrokerDemotionChanged { broker_id, broker_epoch, demotion },
+                );
+            }
+        }
+        self.state.brokers().filter_map(|it| Some((it.broker_id.0, it.demotion.as_ref()?.cause))).collect()
+    }
+}
+
+#[test]
+fn a_disk_is_slow_only_above_the_floor_and_compared_with_a_similar_load() {
+    // The sync time of broker 0, that of the others, and the load of broker 0 in MiB/s.
+    for (own_ms, others_ms, load, is_slow) in
+        [(50, 1, 0, true), (20, 0, 0, false), (200, 60, 0, false), (200, 1, 80, false)]
+    {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        for (id, ms) in [own_ms, others_ms, others_ms].into_iter().enumerate() {
+            cluster.report(id).disks[0].sync_us = Some(ms * 1_000);
+        }
+        cluster.report(0).disks[0].bytes_per_second = load << 20;
+        assert_eq!(cluster.run(4_000), []);
+        assert_eq!(
+            cluster.run(500) == [(0, DemotionCause::SlowDisk)],
+            is_slow,
+            "{own_ms} {others_ms} {load}"
+        );
+        assert_eq!(cluster.judge.judge(cluster.now_ms, &cluster.state).is_overloaded, others_ms == 60);
+    }
+}
+
+#[test]
+fn peers_with_less_load_do_not_hide_a_slow_disk() {
+    let mut cluster = Cluster::new(&["a"; 5]);
+    (0..3).for_each(|id| cluster.report(id).disks[0].bytes_per_second = 80 << 20);
+    cluster.report(0).disks[0].sync_us = Some(100_000);
+    assert_eq!(cluster.run(5_000), [(0, DemotionCause::SlowDisk)]);
+}
+
+#[test]
+fn the_evidence_is_short_and_printable() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).disks[0].path = "\0\x1b[2J".repeat(10_000);
+    cluster.report(0).disks[0].waiting_ms = 5_000;
+    cluster.run(500);
+    let evidence = &cluster.state.broker(BrokerId(0)).unwrap().demotion.as_ref().unwrap().evidence;
+    assert!(evidence.len() <= 1_000 && !evidence.contains(char::is_control));
+}
+
+#[test]
+fn a_stall_counts_only_if_the_peers_have_synced_since_it_began() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).disks[0].waiting_ms = 1_200;
+    cluster.report(1).disks[0].synced_ago_ms = Some(1_100);
+    assert_eq!(cluster.run(500), [], "an idle peer proves nothing");
+    cluster.report(1).disks[0] = DiskReport { longest_ms: 1_300, ..healthy().disks.remove(0) };
+    assert_eq!(cluster.run(500), [], "the peer has had the same stall");
+    cluster.reports[1] = Some(healthy());
+    assert_eq!(cluster.run(500), [(0, DemotionCause::StalledDisk)]);
+}
+
+#[test]
+fn a_busy_process_is_not_starved() {
+    for (cpu_percent, expected) in [(95, vec![]), (10, vec![(2, DemotionCause::Starved)])] {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        cluster.report(2).process = ProcessReport { timer_delay_us: Some(45_000), cpu_percent };
+        assert_eq!(cluster.run(10_000), expected);
+    }
+}
+
+#[test]
+fn the_broker_that_most_broken_links_have_in_common_is_demoted() {
+    let silent = |peer, ms| LinkReport { silent_ms: Some(ms), ..link(peer) };
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).links = vec![silent(1, 3_000), silent(2, 2_500)];
+    assert_eq!(cluster.run(60_000), [(0, DemotionCause::BrokenLink)]);
+    let mut cluster = Cluster::new(&["a"; 3]);
+    (0..3).for_each(|id| cluster.report(id).links = (0..3).map(|peer| silent(peer, 9_000)).collect());
+    assert_eq!(cluster.run(60_000), [], "no demotion repairs the whole network");
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.reports[1] = None;
+    cluster.run(2_500);
+    cluster.report(0).links = vec![silent(1, 3_000)];
+    cluster.report(1);
+    assert_eq!(cluster.run(1_000), [], "the pause of the leader explains its silence");
+}
+
+#[test]
+fn distance_is_no_fault() {
+    for (rack, ms, is_slow) in
+        [("b", 30, false), ("b", 200, false), ("b", 600, true), ("a", 30, false), ("a", 200, true)]
+    {
+        let mut cluster = Cluster::new(&["a", "a", rack]);
+        cluster.report(2).links =
+            [0, 1].map(|peer| LinkReport { round_trip_us: Some(ms * 1_000), ..link(peer) }).to_vec();
+        assert_eq!(cluster.run(10_000) == [(2, DemotionCause::SlowLink)], is_slow, "{rack} {ms}");
+    }
+}
+
+#[test]
+fn a_broker_without_reports_is_not_restored() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).disks[0].waiting_ms = 5_000;
+    assert_eq!(cluster.run(500).len(), 1);
+    cluster.reports[0] = None;
+    assert_eq!(cluster.run(100_000).len(), 1);
+    cluster.report(0);
+    assert_eq!(cluster.run(30_000).len(), 1);
+    assert_eq!(cluster.run(1_000).len(), 0);
+}
+
+#[test]
+fn a_fault_that_comes_and_goes_causes_at_most_six_demotions_in_half_an_hour() {
+    const HALF_HOUR_MS: u64 = 30 * 60_000;
+    for good_ms in [0, 20_000, 200_000, 400_000, 1_000_000, HALF_HOUR_MS] {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        while cluster.now_ms < 6 * HALF_HOUR_MS {
+            cluster.report(0).disks[0].waiting_ms = 2_000;
+            cluster.run(500);
+            cluster.reports[0] = Some(healthy());
+            while !cluster.run(500).is_empty() {}
+            cluster.run(good_ms);
+        }
+        let times: Vec<u64> = cluster.decisions.iter().filter(|it| it.2.is_some()).map(|it| it.0).collect();
+        assert!(times.len() > 5 && times.windows(7).all(|it| it[6] - it[0] > HALF_HOUR_MS), "{times:?}");
+    }
+}
+
+#[test]
+fn extreme_values_cause_no_panic() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    let max = u64::MAX;
+    let disk = DiskReport {
+        path: String::new(),
+        sync_us: Some(max),
+        synced_ago_ms: Some(max),
+        waiting_ms: max,
+        longest_ms: max,
+        bytes_per_second: max,
+    };
+    for id in 0..3 {
+        let links = vec![LinkReport { round_trip_us: Some(max), lost_packets: max, ..link(1) }, link(77)];
+        let process = ProcessReport { timer_delay_us: Some(max), cpu_percent: max };
+        *cluster.report(id) = HealthReport { process, disks: vec![disk.clone(); 2], links };
+        cluster.run(5_000);
+    }
+}

@@ -1,0 +1,104 @@
+//! The measurements of the replication links to other brokers.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use common::BrokerId;
+use metadata_core::health::LinkReport;
+use runtime::{RecentSamples, clock::as_ms, lock::abort_if_poisoned};
+use tokio::time::Instant;
+use transport::{TcpStatistics, WriteHalf};
+
+/// The links of a broker, with one entry for each peer.
+#[derive(Debug, Default)]
+pub(crate) struct Links(Mutex<BTreeMap<BrokerId, Arc<Link>>>);
+
+/// The connections in both directions between this broker and one peer.
+#[derive(Debug)]
+pub(crate) struct Link {
+    created: Instant,
+    state: Mutex<LinkState>,
+}
+
+#[derive(Debug, Default)]
+struct LinkState {
+    /// Set while this broker fetches from the peer.
+    silent_since: Option<Instant>,
+    error: Option<String>,
+    round_trips: RecentSamples,
+    sent: RecentSamples,
+    lost: RecentSamples,
+}
+
+/// Adds the statistics of one connection to its link.
+#[derive(Debug)]
+pub(crate) struct LinkSampler {
+    link: Arc<Link>,
+    counted: TcpStatistics,
+}
+
+impl Links {
+    pub(crate) fn to(&self, peer: BrokerId) -> Arc<Link> {
+        let new = || Arc::new(Link { created: Instant::now(), state: Mutex::default() });
+        Arc::clone(abort_if_poisoned(self.0.lock()).entry(peer).or_insert_with(new))
+    }
+
+    pub(crate) fn reports(&self) -> Vec<LinkReport> {
+        abort_if_poisoned(self.0.lock()).iter().map(|(peer, link)| link.report(*peer)).collect()
+    }
+}
+
+impl Link {
+    /// Records that this broker waits for the peer, unless it already does.
+    pub(crate) fn expect_messages(&self) {
+        self.with(|state, _| _ = state.silent_since.get_or_insert_with(Instant::now));
+    }
+
+    /// Records the time of the peer's last message, or `None` if this broker needs no more.
+    pub(crate) fn set_last_message(&self, time: Option<Instant>) {
+        self.with(|state, _| (state.silent_since, state.error) = (time, None));
+    }
+
+    pub(crate) fn set_error(&self, error: String) {
+        self.with(|state, _| state.error = Some(error));
+    }
+
+    /// Starts to measure a new connection.
+    pub(crate) fn sampler(self: &Arc<Self>) -> LinkSampler {
+        LinkSampler { link: Arc::clone(self), counted: TcpStatistics::default() }
+    }
+
+    fn report(&self, peer: BrokerId) -> LinkReport {
+        self.with(|state, now| LinkReport {
+            peer,
+            silent_ms: state.silent_since.map(|since| as_ms(since.elapsed())),
+            error: state.error.clone(),
+            round_trip_us: state.round_trips.summary(now).trimmed_mean(),
+            sent_packets: state.sent.summary(now).sum,
+            lost_packets: state.lost.summary(now).sum,
+        })
+    }
+
+    fn with<R>(&self, change: impl FnOnce(&mut LinkState, Duration) -> R) -> R {
+        let mut state = abort_if_poisoned(self.state.lock());
+        change(&mut state, self.created.elapsed())
+    }
+}
+
+impl LinkSampler {
+    pub(crate) fn sample(&mut self, connection: &WriteHalf<'_>) {
+        let Some(mut current) = connection.statistics() else { return };
+        // The count decreases when a packet turns out to have been only late.
+        let lost = current.lost.wrapping_sub(self.counted.lost).cast_signed().max(0).cast_unsigned();
+        current.lost = self.counted.lost.wrapping_add(lost);
+        let sent = current.sent.wrapping_sub(std::mem::replace(&mut self.counted, current).sent);
+        self.link.with(|state, now| {
+            state.round_trips.add_duration(now, current.round_trip);
+            state.sent.add(now, sent.into());
+            state.lost.add(now, lost.into());
+        });
+    }
+}
