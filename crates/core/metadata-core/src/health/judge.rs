@@ -127,6 +127,10 @@ impl HealthJudge {
             if !reporting.contains(&broker.broker_id) {
                 case.steady_since_ms = now_ms;
             }
+            // Reports describe the last few seconds, so they outlast a repair.
+            if mode == "off" {
+                (case.steady_since_ms, case.episode) = (now_ms, None);
+            }
             case.update(now_ms, broker, symptoms.get(&broker.broker_id), gap_max_ms);
         }
         let command = state.brokers().find_map(|broker| {

@@ -197,6 +197,26 @@ fn a_broker_without_reports_is_not_restored() {
 }
 
 #[test]
+fn symptoms_count_only_from_the_time_at_which_demotion_is_turned_on() {
+    let mut broken_link = healthy();
+    broken_link.links.push(LinkReport { silent_ms: Some(9_000), ..link(1) });
+    let mut slow_disk = healthy();
+    slow_disk.disks[0].sync_us = Some(200_000);
+    for report in [broken_link, slow_disk] {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        cluster.reports[0] = Some(report);
+        assert_eq!(cluster.run(5_000).len(), 1);
+        for (mode, ms) in [("off", 500), ("on", 2_500)] {
+            let configs = [("broker.demotion".to_owned(), mode.to_owned())].into();
+            let event = Event::BrokerConfigsChanged { broker_id: None, configs };
+            cluster.state.evolve(MetadataVersion(3), &event);
+            assert_eq!(cluster.run(ms), [], "{mode}");
+        }
+        assert_eq!(cluster.run(2_500).len(), 1);
+    }
+}
+
+#[test]
 fn a_fault_that_comes_and_goes_causes_at_most_six_demotions_in_half_an_hour() {
     const HALF_HOUR_MS: u64 = 30 * 60_000;
     for good_ms in [0, 20_000, 200_000, 400_000, 1_000_000, HALF_HOUR_MS] {
