@@ -118,10 +118,7 @@ impl DataPlane {
         let validator = Box::new(SchemaValidator(Arc::clone(&schema_cache)));
         let server = Arc::new(Server::new(settings.kafka(), services.clone(), validator));
         let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max);
-        let health = HealthSource {
-            services: Arc::clone(services.partitions.services()),
-            clock: tasks.running_clock(),
-        };
+        let health = HealthSource::new(Arc::clone(services.partitions.services()), tasks.running_clock());
         Ok(Self {
             health,
             directories,

@@ -1,28 +1,37 @@
 //! The measurements of a broker, for its heartbeats and its metrics.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use metadata_core::health::{HealthReport, LinkReport};
 use replica_manager::Services;
-use runtime::{RunningClock, metrics::Scrape};
+use runtime::{RunningClock, clock::as_ms, lock::abort_if_poisoned, metrics::Scrape};
+use tokio::time::Instant;
 
 /// Reads the measurements. It never waits for what they describe.
 #[derive(Debug, Clone)]
 pub(crate) struct HealthSource {
-    pub(crate) services: Arc<Services>,
-    pub(crate) clock: RunningClock,
+    services: Arc<Services>,
+    clock: RunningClock,
+    suspicious_since: Arc<Mutex<Option<Instant>>>,
 }
 
 impl HealthSource {
+    pub(crate) fn new(services: Arc<Services>, clock: RunningClock) -> Self {
+        Self { services, clock, suspicious_since: Arc::default() }
+    }
+
     /// Returns the report without the links that work, so that it does not grow with the cluster.
     pub(crate) fn for_heartbeat(&self) -> HealthReport {
         let mut report = self.services.health(&self.clock);
         report.links.retain(LinkReport::is_suspicious);
+        let mut since = abort_if_poisoned(self.suspicious_since.lock());
+        *since = report.is_suspicious().then(|| since.unwrap_or_else(Instant::now));
+        report.suspicious_for_ms = since.map_or(0, |it| as_ms(it.elapsed()));
         report
     }
 
     pub(crate) fn write_metrics(&self, scrape: &mut Scrape) {
-        let HealthReport { process, disks, links } = self.services.health(&self.clock);
+        let HealthReport { process, disks, links, .. } = self.services.health(&self.clock);
         let seconds = |us: u64| us as f64 / 1e6;
         scrape.gauge(
             "dmq_timer_delay_seconds",

@@ -20,6 +20,10 @@ const SESSION_MIN_MS: u64 = 3_000;
 /// How long a broker must be slow. A single delay stays in the reports for up to 3 s.
 const SLOW_FOR_MS: u64 = 4_000;
 
+/// The part of that time which may precede the first report to this judge. Without it, a slow disk
+/// under both a broker and the controller would be observed twice, before and after the handover.
+const UNOBSERVED_MAX_MS: u64 = 3_000;
+
 /// A load balancer or a name can take a moment to follow a restarted broker.
 const UNREACHABLE_FOR_MS: u64 = 10_000;
 
@@ -87,6 +91,11 @@ impl HealthJudge {
     pub fn record(&mut self, now_ms: u64, registration: (BrokerId, BrokerEpoch), report: HealthReport) {
         let age_max_ms = self.report_age_max_ms();
         let case = self.cases.entry(registration).or_default();
+        if case.report.is_none() && report.suspicious_for_ms > 0 {
+            let first_ms = now_ms.saturating_sub(report.suspicious_for_ms.min(UNOBSERVED_MAX_MS));
+            // Any cause with the same impairment continues the episode.
+            case.episode = Some(Episode { cause: DemotionCause::SlowDisk, first_ms, last_ms: now_ms });
+        }
         if case.report.replace((report, now_ms)).is_none_or(|(_, at_ms)| now_ms > at_ms + age_max_ms) {
             case.steady_since_ms = now_ms;
         }

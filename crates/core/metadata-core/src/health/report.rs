@@ -26,6 +26,8 @@ pub struct HealthReport {
     /// The replication links. A heartbeat omits those that work.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<LinkReport>,
+    /// The time for which all heartbeats have had a value above its floor.
+    pub suspicious_for_ms: u64,
 }
 
 /// The CPU time that a process gets.

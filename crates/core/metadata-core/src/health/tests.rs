@@ -22,7 +22,7 @@ fn healthy() -> HealthReport {
     let disk =
         DiskReport { sync_us: Some(1_000), synced_ago_ms: Some(5), longest_ms: 3, ..DiskReport::default() };
     let process = ProcessReport { timer_delay_us: Some(1_000), cpu_percent: 20 };
-    HealthReport { process, disks: vec![disk], links: Vec::new() }
+    HealthReport { process, disks: vec![disk], ..HealthReport::default() }
 }
 
 fn link(peer: i32) -> LinkReport {
@@ -248,7 +248,8 @@ fn extreme_values_cause_no_panic() {
     for id in 0..3 {
         let links = vec![LinkReport { round_trip_us: Some(max), lost_packets: max, ..link(1) }, link(77)];
         let process = ProcessReport { timer_delay_us: Some(max), cpu_percent: max };
-        *cluster.report(id) = HealthReport { process, disks: vec![disk.clone(); 2], links };
+        *cluster.report(id) =
+            HealthReport { process, disks: vec![disk.clone(); 2], links, suspicious_for_ms: max };
         cluster.run(5_000);
     }
 }

@@ -159,7 +159,12 @@ impl Services {
     pub fn health(&self, clock: &RunningClock) -> HealthReport {
         let process =
             ProcessReport { timer_delay_us: clock.timer_delay_us(), cpu_percent: clock.cpu_percent() };
-        HealthReport { process, disks: self.syncs.reports(), links: self.links.reports() }
+        HealthReport {
+            process,
+            disks: self.syncs.reports(),
+            links: self.links.reports(),
+            suspicious_for_ms: 0,
+        }
     }
 
     /// Adds the pools of all partitions to the metrics.

@@ -340,3 +340,20 @@ fn a_stalled_disk_that_a_broker_shares_with_the_controller_delays_writes_for_les
         assert_nothing_lost(records).await;
     });
 }
+
+#[test]
+fn a_new_controller_counts_the_time_for_which_a_broker_has_already_been_slow() {
+    scenario_with_nodes(3, async |cluster| {
+        let records = start(cluster).await;
+        let first = controller(cluster).await;
+        cluster.slow_down_database(first, 200, FOREVER_MS).await;
+        sleep_ms(1_500).await;
+        cluster.impair(SICK, GrayFailure::SlowSyncs(200), FOREVER_MS).await;
+        let began = Stopwatch::start();
+        eventually("another node leads", async || controller(cluster).await != first).await;
+        assert_eq!(causes(cluster).await, [], "the first controller has not decided");
+        eventually("the broker is demoted", async || !causes(cluster).await.is_empty()).await;
+        began.assert_ms(4_000..=7_000);
+        assert_nothing_lost(records).await;
+    });
+}
