@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use common::Offset;
+use common::{LeaderEpoch, Offset};
 use record_batch::{
     Batch, BatchError, BuildError, CompactedBatchBuilder, ProducerId, Record, RecordStream, buffer_bytes_max,
-    encode_without_records,
+    encode_placeholder, encode_without_records,
 };
 
 use super::{OffsetMap, TransactionCleaner};
@@ -62,6 +62,8 @@ pub(crate) struct Cleaner {
     pub(crate) keep_tombstones_from: Offset,
     /// The same for transaction markers.
     pub(crate) keep_markers_from: Offset,
+    /// The leader epoch of the previous batch.
+    pub(crate) leader_epoch: LeaderEpoch,
 }
 
 impl Cleaner {
@@ -71,7 +73,18 @@ impl Cleaner {
     /// block log compaction. Its CRC has already been verified, so this is exactly what the
     /// producer sent. [`CleanError::Read`] therefore means that the broker [`lacks_memory`].
     pub(crate) fn clean(&mut self, batch: &Batch<'_>) -> Result<CleanedBatch, CleanError> {
+        let header = batch.header();
+        let begins_epoch =
+            std::mem::replace(&mut self.leader_epoch, header.leader_epoch) < header.leader_epoch;
         match self.clean_records(batch) {
+            Ok(CleanedBatch::Removed)
+                if begins_epoch && header.record_count == 0 && header.producer().is_none() =>
+            {
+                Ok(CleanedBatch::Unchanged)
+            }
+            Ok(CleanedBatch::Removed) if begins_epoch => {
+                Ok(CleanedBatch::Replaced(encode_placeholder(header)?))
+            }
             Err(CleanError::Read(error)) if !lacks_memory(&error) => Ok(CleanedBatch::Unchanged),
             outcome => outcome,
         }

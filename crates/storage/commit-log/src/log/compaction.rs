@@ -14,7 +14,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use common::Offset;
+use common::{LeaderEpoch, Offset};
 use record_batch::{Batch, BatchError, BatchHeader, ProducerId, encode_placeholder};
 
 use super::{
@@ -260,6 +260,7 @@ impl CompactionJob {
         Ok(Cleaner {
             keep_tombstones_from: self.compacted_everywhere,
             keep_markers_from: if may_remove_markers { self.compacted_everywhere } else { Offset(0) },
+            leader_epoch: LeaderEpoch::default(),
             map,
             transactions: TransactionCleaner::new(self.aborted.clone()),
             producers: self.producers.clone(),

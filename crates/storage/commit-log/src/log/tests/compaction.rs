@@ -62,6 +62,28 @@ fn records(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
 }
 
 #[test]
+fn the_batches_of_a_compacted_log_show_where_each_leader_epoch_begins() {
+    let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
+    for epoch in [1, 1, 3, 4, 4].map(LeaderEpoch) {
+        append(&mut log, &[record(b"a", Some(b"1"))], epoch).unwrap();
+    }
+    let filler = record(b"filler", Some(&[0; 3_900]));
+    append(&mut log, std::slice::from_ref(&filler), LeaderEpoch(4)).unwrap();
+    append(&mut log, &[filler], LeaderEpoch(4)).unwrap();
+    log.flush().unwrap();
+    let mut job = log.plan_compaction(&ALWAYS, 0, log.log_end()).unwrap().unwrap();
+    while let Some(step) = job.next_step() {
+        assert!(log.install_compacted(step.unwrap()).unwrap());
+    }
+    assert_eq!(records(&log).len(), 1);
+    let bytes = read_all(&log, Offset(0), 1 << 20).unwrap();
+    let headers = Batch::all(&bytes).map(|batch| *batch.unwrap().header());
+    let mut starts: Vec<_> = headers.map(|header| (header.leader_epoch, header.base_offset)).collect();
+    starts.dedup_by_key(|(epoch, _)| *epoch);
+    assert_eq!(starts, log.epochs());
+}
+
+#[test]
 fn the_last_record_of_each_key_keeps_its_offset() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk, options()).unwrap();

@@ -173,6 +173,11 @@ fn check_no_record_is_lost(
         }
     }
     assert_eq!(left.count(), 0, "the log contains batches that were never appended");
+    let epoch_starts = |batches: &[ParsedBatch]| -> BTreeMap<_, _> {
+        let later = batches.iter().rev().map(|batch| batch.header).filter(|header| header.leader_epoch.0 > 0);
+        later.map(|header| (header.leader_epoch, header.base_offset)).collect()
+    };
+    assert_eq!(epoch_starts(before), epoch_starts(after));
 }
 
 fn check_same_batch(old: &ParsedBatch, new: &ParsedBatch) {
