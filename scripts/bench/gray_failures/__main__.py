@@ -88,6 +88,9 @@ def summarize(result):
         longest = percentile(writes, -NORMAL_SECONDS, end, 100)
         normal, late = percentile(writes, -NORMAL_SECONDS, -1, 90), percentile(writes, 10 * factor, end, 90)
         cells.append(f"{longest:.1f} s; {normal * 1000:.0f} → {late * 1000:.0f} ms" if writes else "")
+        if fault.stays_slow and client in ("librdkafka", "Java"):
+            acknowledged = sorted([end] + [at + took for at, took, _, is_done in writes if is_done])
+            longest = max(later - earlier for earlier, later in zip([0] + acknowledged, acknowledged))
         if fault.wait_max and longest > fault.wait_max * factor:
             misses.append(f"{client} waited {longest:.1f} s")
         if fault.recovers_p90 and late > 2 * normal:
@@ -128,6 +131,7 @@ def draw(results, file):
         for at, *_ in result["demotions"]:
             lines["demotion"] = axes.axvline(at, color="#c0392b", linewidth=0.8)
         axes.set(title=result["fault"], yscale="log", ylim=(2, 100_000))
+        axes.minorticks_off()
     figure.supylabel("slowest write of each second, ms", fontsize=10)
     figure.legend(lines.values(), lines, loc="outside lower center", ncols=5, frameon=False, title="seconds after the start of the fault")
     figure.savefig(file, metadata={"Date": None, "Creator": None})

@@ -18,6 +18,8 @@ class Fault:
     seconds: int = 22
     #: The longest time that a write may take, with few partitions.
     wait_max: float | None = None
+    #: Whether writes stay slow. The queue of a producer can then grow, and `wait_max` limits the pauses.
+    stays_slow: bool = False
     #: Whether p90 must be within twice its normal value after 10 s.
     recovers_p90: bool = False
     demotions_max: int = 1
@@ -157,7 +159,7 @@ FAULTS = {
     "one-way-link": Fault(drop({1: f"ip saddr {ip(SICK)} {BROKER_PORTS}"}), wait_max=5, runs_on_kafka=True),
     "broken-link": Fault(drop({1: f"ip saddr {ip(2)}", 2: f"ip saddr {ip(1)}"}), wait_max=5, runs_on_kafka=True),
     "slow-names": Fault(slow_names, seconds=12, wait_max=5, demotions_max=0, returns=False, runs_on_kafka=True),
-    "second-crash": Fault(second_crash, seconds=12, wait_max=5),
+    "second-crash": Fault(second_crash, seconds=12, wait_max=5, stays_slow=True),
     "distant-rack": Fault(distant_rack, demotions_max=0),
     "rolling-restart": Fault(rolling_restart, seconds=14, demotions_max=0),
     "flapping": Fault(flapping, seconds=1800, demotions_max=6, returns=False),
