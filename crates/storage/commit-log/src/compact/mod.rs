@@ -20,8 +20,8 @@
 //! - The last batch of each producer is kept even if it is empty, because its sequence number is
 //!   needed. The last batch of a segment also remains, so that the end of the segment does not
 //!   change.
-//! - The first batch of each leader epoch remains. A new replica learns the epochs from the batches,
-//!   and as a leader, it needs them to find where the log of a follower diverges.
+//! - The first batch of each leader epoch remains. A new replica learns the epochs from the
+//!   batches. As a leader, it needs them to find where the log of a follower diverges.
 //!
 //! This module only decides and encodes. `log::compaction` plans a compaction and replaces files.
 
