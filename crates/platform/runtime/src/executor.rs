@@ -1,6 +1,6 @@
 //! The `main` function of a server, with its tokio runtime.
 
-use std::{future::Future, num::NonZero, process::ExitCode, thread};
+use std::{future::Future, num::NonZero, process::ExitCode, thread, time::Duration};
 
 use crate::{
     StartError, cpu, memory, open_files,
@@ -9,6 +9,10 @@ use crate::{
 };
 
 const WORKERS_MAX: usize = 64;
+
+/// Each thread keeps up to 2 MiB in the allocator until it ends. Idle threads get work in turns, so
+/// with tokio's 10 s, a few tasks each second keep all threads of a burst alive.
+const IDLE_THREAD_TIMEOUT: Duration = Duration::from_millis(100);
 
 fn configured_workers() -> Result<Option<usize>, String> {
     let text = std::env::var("DMQ_WORKER_THREADS").ok().filter(|text| !text.is_empty());
@@ -36,6 +40,7 @@ pub fn block_on<F: Future>(worker_threads: usize, main: F) -> std::io::Result<F:
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers.unwrap_or(worker_threads).clamp(1, WORKERS_MAX))
         .thread_name("dmq-worker")
+        .thread_keep_alive(IDLE_THREAD_TIMEOUT)
         .enable_all()
         .build()?;
     let output = runtime.block_on(main);
