@@ -218,6 +218,11 @@ impl DrillRun<'_> {
                 .collect();
             if behind.is_empty() { Ok(()) } else { Err(format!("{behind:?}")) }
         });
-        wait.await.map_err(DrillError::failed)
+        let Err(error) = wait.await else { return Ok(()) };
+        let brokers = patient_client(&self.observer).call(&api::brokers()).await.unwrap_or_default();
+        let demoted = brokers.iter().filter_map(|it| {
+            Some(format!("broker {} is demoted ({}); ", it.broker_id, it.demotion.as_ref()?.evidence))
+        });
+        Err(DrillError::failed(format!("{}{error}", demoted.collect::<String>())))
     }
 }
