@@ -62,7 +62,10 @@ impl DevCommand {
     pub(crate) fn run(self, connection: &ConnectionArgs) -> ExitCode {
         runtime::memory::divide_limit_in_process();
         let announce = |addresses: &Addresses| announce(addresses, connection.output);
-        let ended = self.plan(connection).and_then(|plan| run_dev(&plan, self.command, &announce));
+        let log = LogOptions { filter: self.log_level.clone(), ..LogOptions::default() };
+        let ended = telemetry::init(&log)
+            .map_err(Failure::usage)
+            .and_then(|_log| run_dev(&self.plan(connection)?, self.command, &announce));
         ended.map_or_else(|failure| failure.report(), ExitCode::from)
     }
 
@@ -73,8 +76,6 @@ impl DevCommand {
                 "`dmq dev` starts its own cluster; remove --metadata, --services and --context",
             ));
         }
-        let log = LogOptions { filter: self.log_level.clone(), ..LogOptions::default() };
-        telemetry::init(&log).map_err(Failure::usage)?;
         Ok(DevPlan {
             notify,
             ports: Ports { kafka: self.ports.kafka, rest: self.ports.rest, node: self.ports.node },

@@ -55,11 +55,14 @@ pub fn run_server(
     worker_threads: usize,
     server: impl Future<Output = Result<(), StartError>>,
 ) -> ExitCode {
-    if let Err(error) = telemetry::init(log) {
-        eprintln!("error: {error}");
-        termination_log::write(&error.to_string());
-        return ExitCode::from(StartError::Configuration(error.to_string()).exit_code());
-    }
+    let _log = match telemetry::init(log) {
+        Ok(guard) => guard,
+        Err(error) => {
+            eprintln!("error: {error}");
+            termination_log::write(&error.to_string());
+            return ExitCode::from(StartError::Configuration(error.to_string()).exit_code());
+        }
+    };
     // Boxed, because the large future of a server would otherwise be on the stack twice.
     let server = Box::pin(server);
     let server = async {

@@ -23,6 +23,7 @@ pub fn abort_if_poisoned<G>(locked: LockResult<G>) -> G {
                 "a thread panicked while it changed shared state; the process exits because the state may \
                  be inconsistent"
             );
+            crate::telemetry::finish();
             // Abort rather than `exit`, which would run destructors that could persist inconsistent
             // state.
             std::process::abort()

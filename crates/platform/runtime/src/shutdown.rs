@@ -150,6 +150,7 @@ pub fn watch_signals(tasks: &Tasks) -> std::io::Result<()> {
 
 fn exit_now(signal: &'static str, number: i32) {
     tracing::warn!(event = "shutdown.forced", signal, "received another signal; exiting immediately");
+    crate::telemetry::finish();
     std::process::exit(128 + number);
 }
 

@@ -4,6 +4,9 @@
 //! Each event has a stable name in its `event` field, for example `shutdown.begin` or
 //! `raft.leader`. Messages may change, but names must not.
 //!
+//! A thread writes the lines, because stderr can be a file on a disk that hangs, or a full pipe.
+//! Lines that do not fit into its queue are dropped and counted.
+//!
 //! Line breaks within a value are escaped, so a value cannot forge a log line. Do not log secrets.
 //! Database URLs are logged as [`DatabaseUrl`](settings::services_json::DatabaseUrl), which omits
 //! the password and the parameters.
@@ -12,17 +15,35 @@ use std::{
     fmt,
     io::{self, IsTerminal as _},
     str::FromStr,
+    sync::{Mutex, OnceLock},
 };
 
 use thiserror::Error;
+use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::{
     Layer as _, Registry,
     filter::{LevelFilter, Targets, filter_fn},
-    fmt::MakeWriter,
     layer::SubscriberExt as _,
 };
 
-use crate::{log_levels::LogLevels, recent_logs::RecentLogsLayer};
+use crate::{log_levels::LogLevels, metrics::Scrape, recent_logs::RecentLogsLayer};
+
+/// A failover can log a line for each partition at once.
+const QUEUED_LINES_MAX: usize = 16_384;
+
+static WRITER_THREAD: Mutex<Option<WorkerGuard>> = Mutex::new(None);
+static DROPPED_LINES: OnceLock<ErrorCounter> = OnceLock::new();
+
+/// Ends the log when it is dropped, after at most a second for the queued lines.
+#[derive(Debug)]
+#[must_use]
+pub struct LogGuard(());
+
+impl Drop for LogGuard {
+    fn drop(&mut self) {
+        finish();
+    }
+}
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -93,18 +114,21 @@ pub enum TelemetryError {
 }
 
 /// Initializes logging for this process. Panics are logged as events.
-pub fn init(options: &LogOptions) -> Result<(), TelemetryError> {
+pub fn init(options: &LogOptions) -> Result<LogGuard, TelemetryError> {
     let (levels, filter) = LogLevels::new(parse_filter(&options.filter)?);
+    let queue = NonBlockingBuilder::default().buffered_lines_limit(QUEUED_LINES_MAX).thread_name("dmq-log");
+    let (writer, thread) = queue.finish(LineWriter);
+    DROPPED_LINES.get_or_init(|| writer.error_counter());
     let layer = match options.format {
         LogFormat::Text => {
-            tracing_subscriber::fmt::layer().with_writer(StderrLines).with_ansi(is_color_enabled()).boxed()
+            tracing_subscriber::fmt::layer().with_writer(writer).with_ansi(is_color_enabled()).boxed()
         }
         LogFormat::Json => tracing_subscriber::fmt::layer()
             .json()
             .flatten_event(true)
             .with_current_span(false)
             .with_span_list(false)
-            .with_writer(StderrLines)
+            .with_writer(writer)
             .boxed(),
     };
     let without_secrets = filter_fn(|metadata| !contains_password(metadata));
@@ -114,7 +138,18 @@ pub fn init(options: &LogOptions) -> Result<(), TelemetryError> {
     .map_err(|_| TelemetryError::AlreadyInitialized)?;
     levels.publish();
     std::panic::set_hook(Box::new(log_panic));
-    Ok(())
+    drop(WRITER_THREAD.lock().map(|mut it| it.replace(thread)));
+    Ok(LogGuard(()))
+}
+
+/// Does the work of the [`LogGuard`], for an exit without destructors.
+pub(crate) fn finish() {
+    drop(WRITER_THREAD.lock().map(|mut it| drop(it.take())));
+}
+
+pub(crate) fn write_metrics(scrape: &mut Scrape) {
+    let dropped = DROPPED_LINES.get().map_or(0, ErrorCounter::dropped_lines);
+    scrape.counter("dmq_log_lines_dropped", "Log lines that stderr did not accept in time", dropped as u64);
 }
 
 /// sqlx logs each malformed line of a `.pgpass` file in full.
@@ -152,16 +187,6 @@ fn log_panic(panic: &std::panic::PanicHookInfo<'_>) {
 }
 
 /// Writes each event to stderr with a single system call, as one line.
-struct StderrLines;
-
-impl<'a> MakeWriter<'a> for StderrLines {
-    type Writer = LineWriter;
-
-    fn make_writer(&'a self) -> Self::Writer {
-        LineWriter
-    }
-}
-
 struct LineWriter;
 
 impl io::Write for LineWriter {

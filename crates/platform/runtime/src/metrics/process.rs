@@ -81,6 +81,7 @@ pub fn scrape_process() -> Scrape {
     cpu::write_metrics(&mut scrape);
     security::write_metrics(&mut scrape);
     spans::write_metrics(&mut scrape);
+    crate::telemetry::write_metrics(&mut scrape);
     scrape
 }
 
