@@ -39,7 +39,7 @@ impl HealthSource {
             process.timer_delay_us.map(seconds),
         );
         let mut disks = scrape.each(&disks, |disk| vec![("directory", disk.path.clone())]);
-        disks.gauge("dmq_disk_sync_seconds", "Mean duration of a sync in the last 3 s.", |it| {
+        disks.gauge("dmq_disk_sync_seconds", "Typical duration of a sync in the last 3 s.", |it| {
             it.sync_us.map(seconds)
         });
         disks.gauge("dmq_disk_wait_seconds", "Age of the oldest unfinished read or write.", |it| {

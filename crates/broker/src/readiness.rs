@@ -6,7 +6,7 @@ use std::{
 };
 
 use common::{
-    BrokerStatus, PartitionId, text,
+    BrokerStatus, DemotionCause, PartitionId, text,
     topic_name::{
         CONSUMER_OFFSETS_TOPIC, JOBS_TOPIC, SCHEMA_REGISTRY_TOPIC, SHARE_GROUP_STATE_TOPIC,
         TRANSACTION_STATE_TOPIC,
@@ -103,10 +103,12 @@ fn registration(link: &LinkStatus) -> Check {
     }
 }
 
-/// A demoted broker stays ready, because it serves metadata and the partitions that only it has.
+/// A demoted broker stays ready, unless it may be unable to forward REST requests to the leaders.
 fn demotion(context: &Context) -> Option<Check> {
     let demotion = context.image.read(|state| state.broker(context.broker_id)?.demotion.clone())?;
-    Some(Check { degraded: true, ..check("demotion", true, demotion.evidence) })
+    let is_ready = demotion.report_only
+        || !matches!(demotion.cause, DemotionCause::BrokenLink | DemotionCause::CannotFetch);
+    Some(Check { degraded: is_ready, ..check("demotion", is_ready, demotion.evidence) })
 }
 
 fn heartbeat(context: &Context, link: &LinkStatus) -> Check {

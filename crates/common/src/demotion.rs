@@ -34,8 +34,10 @@ pub enum DemotionCause {
     SlowDisk,
     /// The process gets too little CPU time.
     Starved,
-    /// Replication to or from another broker has stopped.
+    /// Other brokers cannot fetch from the broker.
     BrokenLink,
+    /// The broker cannot fetch from others, but none of them fails to fetch from it.
+    CannotFetch,
     /// The network to another broker loses or delays packets.
     SlowLink,
     /// An advertised address accepts no connections.
@@ -59,7 +61,7 @@ impl DemotionCause {
         match self {
             Self::UnreachableListener => Impairment::Unreachable,
             Self::SlowDisk | Self::Starved | Self::SlowLink => Impairment::Slow,
-            Self::StalledDisk | Self::BrokenLink => Impairment::Blocked,
+            Self::StalledDisk | Self::BrokenLink | Self::CannotFetch => Impairment::Blocked,
         }
     }
 }

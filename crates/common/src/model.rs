@@ -7,9 +7,9 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use crate::{
-    BrokerEpoch, BrokerId, BrokerPublicKey, Demotion, DirectoryId, DirectoryStamp, Endpoint, Impairment,
-    IncarnationId, LeaderEpoch, Listener, ListenerName, Offset, PartitionEpoch, PartitionId, TopicId,
-    TopicName,
+    BrokerEpoch, BrokerId, BrokerPublicKey, Demotion, DemotionCause, DirectoryId, DirectoryStamp, Endpoint,
+    Impairment, IncarnationId, LeaderEpoch, Listener, ListenerName, Offset, PartitionEpoch, PartitionId,
+    TopicId, TopicName,
 };
 
 /// A topic with all its partitions.
@@ -284,9 +284,14 @@ pub struct Broker {
 }
 
 impl Broker {
+    /// Returns the cause of a demotion that is in effect, and not only reported.
+    pub fn demoted_for(&self) -> Option<DemotionCause> {
+        self.demotion.as_ref().filter(|it| !it.report_only).map(|it| it.cause)
+    }
+
     /// Returns the reason to avoid this broker as a leader or a member of an ISR.
     pub fn impairment(&self) -> Option<Impairment> {
-        self.demotion.as_ref().filter(|it| !it.report_only).map(|it| it.cause.impairment())
+        self.demoted_for().map(DemotionCause::impairment)
     }
 
     /// Returns the base URL of the REST API.

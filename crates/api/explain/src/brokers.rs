@@ -137,7 +137,7 @@ fn demoted(broker: &BrokerInfo) -> Option<Problem> {
     let command = match cause {
         DemotionCause::StalledDisk | DemotionCause::SlowDisk => "iostat -x 1   # on its machine",
         DemotionCause::Starved => "cat /proc/pressure/cpu   # on its machine; also check its CPU limit",
-        DemotionCause::BrokenLink | DemotionCause::SlowLink => {
+        DemotionCause::BrokenLink | DemotionCause::CannotFetch | DemotionCause::SlowLink => {
             "ss -tni   # on both machines; also check the firewalls"
         }
         DemotionCause::UnreachableListener => {

@@ -111,7 +111,8 @@ fn check_broker(
     } else if let Some(objection) = impact.and_then(StopImpact::objection) {
         let mut others = cluster.image.brokers.iter().filter(|it| it.broker_id != broker.broker_id);
         let demoted = others.find(|it| it.demotion.as_ref().is_some_and(|it| !it.report_only));
-        let cause = demoted.map(|it| format!("; broker {} is demoted, so repair it first", it.broker_id));
+        let cause =
+            demoted.map(|it| format!(" (broker {} is demoted, and needs a repair for that)", it.broker_id));
         (false, is_needed, objection + &cause.unwrap_or_default())
     } else if let Some(warning) = impact.and_then(StopImpact::warning) {
         (true, is_needed, warning)

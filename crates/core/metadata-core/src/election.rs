@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use common::{
-    BrokerId, Impairment, MinInsyncReplicas, Partition, Topic,
+    Broker, BrokerId, DemotionCause, Impairment, MinInsyncReplicas, Partition, Topic,
     demotion::{is_dispensable, members_needed},
 };
 use settings::{
@@ -39,10 +39,20 @@ pub(crate) struct ElectionCandidates<'a> {
 
 impl ElectionCandidates<'_> {
     /// Returns the ONLINE member of `isr` that is least impaired. Among equals, `current` stays,
-    /// and otherwise the first one leads.
+    /// and otherwise the first one leads. A member that cannot fetch precedes all others, because
+    /// it would block any other leader.
     pub(crate) fn choose_leader(self, isr: &[BrokerId], current: Option<BrokerId>) -> Option<BrokerId> {
         let online = isr.iter().copied().filter(|id| (self.is_online)(*id));
-        online.min_by_key(|id| (self.brokers.impairment(*id), Some(*id) != current))
+        online.min_by_key(|id| (!self.cannot_fetch(*id), self.brokers.impairment(*id), Some(*id) != current))
+    }
+
+    fn cannot_fetch(self, id: BrokerId) -> bool {
+        self.brokers.get(id).and_then(Broker::demoted_for) == Some(DemotionCause::CannotFetch)
+    }
+
+    /// Whether a broker could commit records as the leader.
+    fn can_commit(self, id: BrokerId) -> bool {
+        self.brokers.impairment(id) < Some(Impairment::Blocked) || self.cannot_fetch(id)
     }
 }
 
@@ -127,9 +137,9 @@ pub(crate) fn avoid_impaired(
     };
     let mut isr: Vec<_> = partition.isr.iter().copied().filter(stays).collect();
     // A leader that its followers cannot reach may have removed them already.
-    if isr.iter().all(|id| impairment_of(*id) == Some(Impairment::Blocked))
+    if !isr.iter().any(|id| candidates.can_commit(*id))
         && let Some(eligible) = candidates.choose_leader(&partition.eligible_leader_replicas, None)
-        && impairment_of(eligible) < Some(Impairment::Blocked)
+        && candidates.can_commit(eligible)
     {
         isr = vec![eligible];
     }
@@ -144,8 +154,8 @@ pub(crate) fn elect_preferred_leader(
     candidates: ElectionCandidates<'_>,
 ) -> Option<Partition> {
     let preferred = *partition.replicas.first()?;
-    let eligible = partition.isr.contains(&preferred) && (candidates.is_online)(preferred);
-    if eligible && candidates.brokers.impairment(preferred).is_none() {
+    let is_best = candidates.choose_leader(&partition.isr, Some(preferred)) == Some(preferred);
+    if is_best && candidates.brokers.impairment(preferred).is_none() {
         with_leader_and_isr(partition, rules, Some(preferred), partition.isr.clone())
     } else {
         None

@@ -60,8 +60,13 @@ impl Default for RunningClock {
 impl RunningClock {
     /// Returns the mean time by which the recent ticks were late, in microseconds.
     pub fn timer_delay_us(&self) -> Option<u64> {
-        let scheduling = self.scheduling();
-        scheduling.timer_delays.summary(scheduling.started.elapsed()).mean()
+        // After a pause, the caller can run before the next tick does.
+        let overdue = self.lock().at.elapsed().checked_sub(STEP_MAX);
+        let Scheduling { started, mut timer_delays, .. } = *self.scheduling();
+        if let Some(overdue) = overdue {
+            timer_delays.add_duration(started.elapsed(), overdue);
+        }
+        timer_delays.summary(started.elapsed()).mean()
     }
 
     /// Returns the CPU time that this process has recently used, in percent of one core.

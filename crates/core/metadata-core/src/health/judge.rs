@@ -60,11 +60,15 @@ struct Case {
     report: Option<(HealthReport, u64)>,
     /// The start of the reports without a gap.
     steady_since_ms: u64,
+    /// The time of the first report after the last gap.
+    resumed_ms: u64,
     listeners: Option<Vec<ListenerProbe>>,
     /// The latest run of symptoms.
     episode: Option<Episode>,
     /// The time at which this judge first saw the current demotion.
     demoted_since_ms: Option<u64>,
+    /// The last time at which the symptom had the cause of the current demotion.
+    confirmed_ms: u64,
     /// The latest probation, and the last time at which it applied.
     probation: Option<(u64, u64)>,
 }
@@ -96,8 +100,15 @@ impl HealthJudge {
             // Any cause with the same impairment continues the episode.
             case.episode = Some(Episode { cause: DemotionCause::SlowDisk, first_ms, last_ms: now_ms });
         }
-        if case.report.replace((report, now_ms)).is_none_or(|(_, at_ms)| now_ms > at_ms + age_max_ms) {
-            case.steady_since_ms = now_ms;
+        let previous_ms = case.report.replace((report, now_ms)).map(|(_, at_ms)| at_ms);
+        if previous_ms.is_none_or(|at_ms| now_ms > at_ms + age_max_ms) {
+            // A process that runs only for a moment between two pauses has not recovered.
+            if let Some(episode) = case.episode.as_mut().filter(|it| it.last_ms >= case.resumed_ms)
+                && previous_ms.is_some_and(|at_ms| at_ms < case.resumed_ms + age_max_ms)
+            {
+                episode.last_ms = now_ms;
+            }
+            (case.steady_since_ms, case.resumed_ms) = (now_ms, now_ms);
         }
     }
 
@@ -124,7 +135,8 @@ impl HealthJudge {
         self.cases.retain(|(id, epoch), _| state.broker(*id).is_some_and(|it| it.broker_epoch == *epoch));
         let mode = state.broker_configs().cluster_wide().get(BROKER_DEMOTION.name());
         let mode = BROKER_DEMOTION.read(mode.map(String::as_str));
-        let observed: Vec<_> = state.brokers().filter_map(|broker| self.observe(now_ms, broker)).collect();
+        let observed: Vec<_> =
+            state.brokers().filter_map(|broker| self.observe(now_ms, state, broker)).collect();
         let reporting: Vec<BrokerId> = observed.iter().map(|it| it.broker.broker_id).collect();
         let slow = observed.iter().filter(|it| it.report.is_slow()).count();
         let symptoms =
@@ -148,9 +160,21 @@ impl HealthJudge {
             let report_only = mode == "report";
             let current = broker.demotion.as_deref();
             let symptom = symptoms.get(&broker_id);
-            let demotion = match symptom
-                .filter(|it| case.justifies(now_ms, it, current) && self.can_spare(now_ms, state, broker, it))
-            {
+            // The ISRs may need this broker in place of one that has failed since.
+            let is_needed = || self.cases.values().any(|it| it.demoted_since_ms > case.demoted_since_ms);
+            let is_decisive = |symptom: &&Symptom| {
+                let impairment = symptom.cause.impairment();
+                case.has_lasted(now_ms, impairment)
+                    && match current.filter(|it| it.cause.impairment() >= impairment) {
+                        None => self.can_spare(now_ms, state, broker, symptom),
+                        // Another cause replaces one that has ended, if that affects any election.
+                        Some(_) => {
+                            now_ms > case.confirmed_ms + gap_max_ms
+                                && (impairment == Impairment::Blocked || is_needed())
+                        }
+                    }
+            };
+            let demotion = match symptom.filter(is_decisive) {
                 Some(Symptom { cause, evidence }) => {
                     let evidence =
                         evidence.chars().filter(|it| !it.is_control()).take(EVIDENCE_CHARS_MAX).collect();
@@ -160,12 +184,7 @@ impl HealthJudge {
                 }
                 None => match current? {
                     it if mode == "off" || case.good_for_ms(now_ms) >= it.probation_ms => None,
-                    // The ISRs need this broker in place of one that has failed since.
-                    _ if self.is_repaired(now_ms, case)
-                        && self.cases.values().any(|it| it.demoted_since_ms > case.demoted_since_ms) =>
-                    {
-                        None
-                    }
+                    _ if self.is_repaired(now_ms, case) && is_needed() => None,
                     it if it.report_only != report_only => Some(Demotion { report_only, ..it.clone() }),
                     _ => return None,
                 },
@@ -194,7 +213,7 @@ impl HealthJudge {
             && (symptom.cause.impairment() == Impairment::Blocked || 2 * remaining >= online().count())
     }
 
-    fn observe<'a>(&'a self, now_ms: u64, broker: &'a Broker) -> Option<Observation<'a>> {
+    fn observe<'a>(&'a self, now_ms: u64, state: &State, broker: &'a Broker) -> Option<Observation<'a>> {
         let case = self.case(broker)?;
         let (report, at_ms) = case.report.as_ref()?;
         let age_ms = now_ms.saturating_sub(*at_ms);
@@ -202,6 +221,7 @@ impl HealthJudge {
             broker,
             report,
             listeners: case.listeners.as_deref().unwrap_or_default(),
+            leads: state.leader_partitions(broker.broker_id) > 0,
             age_ms,
             steady_ms: at_ms.saturating_sub(case.steady_since_ms),
         })
@@ -220,22 +240,24 @@ impl Case {
                 last_ms: now_ms,
             });
         }
+        let cause = broker.demotion.as_ref().map(|it| it.cause);
+        if self.demoted_since_ms.is_none() || symptom.map(|it| it.cause) == cause {
+            self.confirmed_ms = now_ms;
+        }
         self.demoted_since_ms = broker.demotion.as_ref().map(|_| self.demoted_since_ms.unwrap_or(now_ms));
         if let Some(demotion) = &broker.demotion {
             self.probation = Some((demotion.probation_ms, now_ms));
         }
     }
 
-    /// Whether a symptom has lasted long enough, and is worse than the cause of `current`.
-    fn justifies(&self, now_ms: u64, symptom: &Symptom, current: Option<&Demotion>) -> bool {
-        let impairment = symptom.cause.impairment();
+    /// Whether the symptoms have lasted long enough for a demotion with this impairment.
+    fn has_lasted(&self, now_ms: u64, impairment: Impairment) -> bool {
         let needed_ms = match impairment {
             Impairment::Unreachable => UNREACHABLE_FOR_MS,
             Impairment::Slow => SLOW_FOR_MS,
             Impairment::Blocked => 0,
         };
         self.episode.is_some_and(|it| now_ms >= it.first_ms + needed_ms)
-            && current.is_none_or(|it| it.cause.impairment() < impairment)
     }
 
     fn good_for_ms(&self, now_ms: u64) -> u64 {

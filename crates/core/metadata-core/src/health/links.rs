@@ -9,8 +9,8 @@ use common::{BrokerId, DemotionCause};
 
 use super::{
     LinkReport,
-    report::{ROUND_TRIP_FLOOR_US, SILENCE_FLOOR_MS},
-    symptoms::{LIGHT_BYTES_PER_SECOND, Observation, Symptom, is_similar_load, time},
+    report::{LOSS_PERCENT_MIN, ROUND_TRIP_FLOOR_US, SILENCE_FLOOR_MS},
+    symptoms::{LIGHT_BYTES_PER_SECOND, Observation, Symptom, load_factor, time},
 };
 
 /// The floor for a round trip between two racks. No distance explains a longer one.
@@ -46,7 +46,9 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
         let rank = |it: &&Observation<'_>| {
             let id = it.broker.broker_id;
             let peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
-            (peers.len(), it.broker.demotion.is_some(), complaints.iter().any(|it| it.suspect == id))
+            // Nothing can complain about a broker without leaders, and its demotion moves none.
+            let is_suspect = complaints.iter().any(|it| it.suspect == id);
+            (peers.len(), it.broker.demotion.is_some(), !it.leads, is_suspect)
         };
         let Some(id) = all.iter().max_by_key(rank).map(|it| it.broker.broker_id) else { break };
         let own: Vec<_> = complaints.extract_if(.., |it| it.other_end(id).is_some()).collect();
@@ -54,10 +56,11 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
         let Some(cause) = causes.max_by_key(|it| it.impairment()) else { continue };
         let evidence =
             own.iter().filter(|it| it.symptom.cause == cause).map(|it| it.symptom.evidence.as_str());
-        found.insert(
-            id,
-            Symptom { cause, evidence: evidence.take(COMPLAINTS_MAX).collect::<Vec<_>>().join("; ") },
-        );
+        let evidence = evidence.take(COMPLAINTS_MAX).collect::<Vec<_>>().join("; ");
+        let only_fetches_fail = cause == DemotionCause::BrokenLink
+            && !own.iter().any(|it| it.symptom.cause == cause && it.suspect == id);
+        let cause = if only_fetches_fail { DemotionCause::CannotFetch } else { cause };
+        found.insert(id, Symptom { cause, evidence });
         if 2 * found.len() > all.len() {
             return BTreeMap::new();
         }
@@ -83,12 +86,11 @@ fn complain(
         return Some(Complaint { suspect: peer_id, other: me, symptom, is_early: silent_ms < session_ms });
     }
     // A replica that catches up fills the queues of its network.
-    if is_busiest(all, own) || is_busiest(all, peer) {
-        return None;
-    }
+    let excess = excess_load(all, own).max(excess_load(all, peer));
     let floor_us =
         if own.broker.rack == peer.broker.rack { ROUND_TRIP_FLOOR_US } else { DISTANT_ROUND_TRIP_FLOOR_US };
-    let evidence = match (link.loss_percent(), link.round_trip_us.filter(|us| *us >= floor_us)) {
+    let loss_percent = link.loss_percent().filter(|percent| percent / excess >= LOSS_PERCENT_MIN);
+    let evidence = match (loss_percent, link.round_trip_us.filter(|us| us / excess >= floor_us)) {
         (Some(percent), _) => {
             format!("the network loses {percent} % of the packets from broker {me} to broker {peer_id}")
         }
@@ -105,11 +107,11 @@ fn complain(
     })
 }
 
-/// Whether a broker appends far more than any other one.
-fn is_busiest(all: &[Observation<'_>], own: &Observation<'_>) -> bool {
+/// Returns the [`load_factor`] of a broker, compared with the busiest other one.
+fn excess_load(all: &[Observation<'_>], own: &Observation<'_>) -> u64 {
     let load = |it: &Observation<'_>| {
         it.report.disks.iter().map(|it| it.bytes_per_second).fold(0, u64::saturating_add)
     };
-    let mut others = all.iter().filter(|it| it.broker.broker_id != own.broker.broker_id);
-    !others.any(|other| is_similar_load(load(own), load(other), LIGHT_BYTES_PER_SECOND))
+    let others = all.iter().filter(|it| it.broker.broker_id != own.broker.broker_id);
+    load_factor(load(own), others.map(load).max().unwrap_or(0), LIGHT_BYTES_PER_SECOND)
 }

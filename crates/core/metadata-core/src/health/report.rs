@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Below these floors, a broker is never slow, however fast its peers are.
-const SYNC_FLOOR_US: u64 = 25_000;
+pub(super) const SYNC_FLOOR_US: u64 = 25_000;
 const TIMER_DELAY_FLOOR_US: u64 = 20_000;
 pub(super) const WAIT_FLOOR_MS: u64 = 1_000;
 pub(super) const SILENCE_FLOOR_MS: u64 = 1_500;
 pub(super) const ROUND_TRIP_FLOOR_US: u64 = 100_000;
 
 /// A link is lossy if it has lost both this share and this number of its packets.
-const LOSS_PERCENT_MIN: u64 = 2;
+pub(super) const LOSS_PERCENT_MIN: u64 = 2;
 const LOST_PACKETS_MIN: u64 = 3;
 
 /// The measurements in a heartbeat.
@@ -46,7 +46,7 @@ pub struct ProcessReport {
 pub struct DiskReport {
     /// The data directory.
     pub path: String,
-    /// The mean duration of a sync without the longest one, in microseconds.
+    /// The typical duration of a sync, in microseconds. The longest one does not count.
     pub sync_us: Option<u64>,
     /// The time since the end of the last sync.
     pub synced_ago_ms: Option<u64>,

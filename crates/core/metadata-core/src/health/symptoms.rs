@@ -1,13 +1,17 @@
 //! Compares the brokers at one moment.
 //!
 //! A value counts only if it is above its floor, and if most peers with a similar load do far
-//! better. A busy broker and an overloaded cluster therefore have no symptoms.
+//! better. An overloaded cluster therefore has no symptoms. If no peer has a similar load, the
+//! floors for disks and links rise in proportion.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use common::{Broker, BrokerId, DemotionCause};
 
-use super::{DiskReport, HealthReport, ListenerProbe, links, report::WAIT_FLOOR_MS};
+use super::{
+    DiskReport, HealthReport, ListenerProbe, links,
+    report::{SYNC_FLOOR_US, WAIT_FLOOR_MS},
+};
 
 /// A peer does far better if it needs at most this fraction of the time.
 const SLOWER_BY: u64 = 4;
@@ -25,6 +29,8 @@ pub(super) struct Observation<'a> {
     pub(super) broker: &'a Broker,
     pub(super) report: &'a HealthReport,
     pub(super) listeners: &'a [ListenerProbe],
+    /// Whether it leads any partition.
+    pub(super) leads: bool,
     pub(super) age_ms: u64,
     /// The time for which it has been ONLINE and has reported without a gap.
     pub(super) steady_ms: u64,
@@ -42,24 +48,26 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
     let mut of_links = links::find(all, session_ms);
     let worst = |own: &Observation<'_>| {
         let id = own.broker.broker_id;
-        let is_peer = |it: &&Observation<'_>| it.broker.broker_id != id && it.broker.demotion.is_none();
-        let peers = Peers(all.iter().filter(is_peer));
+        let others = all.iter().filter(|it| it.broker.broker_id != id);
+        let peers = Peers(others.clone().filter(|it| it.broker.demotion.is_none() || !it.report.is_slow()));
+        let trusted = Peers(others.filter(|it| it.broker.demotion.is_none()));
         // A starved process also has slow syncs, so it comes first.
         let found = [
             own.report.disks.iter().find_map(|disk| peers.stalled_disk(own, disk, session_ms)),
             peers.starved(own),
             own.report.disks.iter().find_map(|disk| peers.slow_disk(disk)),
             of_links.remove(&id),
-            own.listeners.iter().find_map(|probe| peers.unreachable_listener(probe)),
+            own.listeners.iter().find_map(|probe| trusted.unreachable_listener(probe)),
         ];
         Some((id, found.into_iter().flatten().min_by_key(|it| Reverse(it.cause.impairment()))?))
     };
     all.iter().filter_map(worst).collect()
 }
 
-/// Whether a peer with the load `other` is a fair comparison for a broker with the load `own`.
-pub(super) fn is_similar_load(own: u64, other: u64, light: u64) -> bool {
-    own <= other.saturating_add(other / 2).saturating_add(light)
+/// Returns by how many times the load `own` exceeds the highest one that is similar to `other`. If
+/// that is 1, a peer with the load `other` is a fair comparison.
+pub(super) fn load_factor(own: u64, other: u64, light: u64) -> u64 {
+    own.div_ceil(other.saturating_add(other / 2).saturating_add(light)).max(1)
 }
 
 /// Formats microseconds with two or three digits.
@@ -76,9 +84,15 @@ pub(super) fn time(us: u64) -> String {
 struct Peers<I>(I);
 
 impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
-    /// Returns the peers with a disk whose load is similar to that of `own`.
-    fn with_disk_like(&self, own: &DiskReport) -> Peers<impl Iterator<Item = &'a Observation<'a>> + Clone> {
-        Peers(self.0.clone().filter(move |peer| similar_disks(own, peer).next().is_some()))
+    /// Returns the [`load_factor`] of a disk, compared with the busiest disk of the peers.
+    fn excess_load(&self, own: &DiskReport) -> u64 {
+        let loads = self.0.clone().flat_map(|peer| &peer.report.disks).map(|it| it.bytes_per_second);
+        load_factor(own.bytes_per_second, loads.max().unwrap_or(0), LIGHT_BYTES_PER_SECOND)
+    }
+
+    /// Returns the peers with a disk whose load is similar to `load`.
+    fn with_disk_like(&self, load: u64) -> Peers<impl Iterator<Item = &'a Observation<'a>> + Clone> {
+        Peers(self.0.clone().filter(move |peer| similar_disks(load, peer).next().is_some()))
     }
 
     /// Returns the highest value of those peers that do better, if they are the majority.
@@ -88,17 +102,17 @@ impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
     }
 
     fn stalled_disk(&self, own: &Observation<'_>, disk: &DiskReport, session_ms: u64) -> Option<Symptom> {
-        if disk.waiting_ms < WAIT_FLOOR_MS.max(session_ms / 3) {
-            return None;
-        }
+        let floor_ms = WAIT_FLOOR_MS.max(session_ms / 3);
+        let excess = (disk.waiting_ms >= floor_ms).then(|| self.excess_load(disk))?;
+        let load = (disk.waiting_ms / excess >= floor_ms).then_some(disk.bytes_per_second / excess)?;
         let began_ago_ms = disk.waiting_ms.saturating_add(own.age_ms);
-        self.with_disk_like(disk).majority(|peer| {
-            let works = |other: &&DiskReport| {
+        self.with_disk_like(load).majority(|peer| {
+            let works = |other: &DiskReport| {
                 let synced_ago_ms = other.synced_ago_ms.unwrap_or(u64::MAX).saturating_add(peer.age_ms);
                 other.waiting_ms.max(other.longest_ms) <= disk.waiting_ms / SLOWER_BY
                     && synced_ago_ms.saturating_add(SYNC_MARGIN_MS) <= began_ago_ms
             };
-            similar_disks(disk, peer).find(works).map(|other| other.longest_ms)
+            similar_disks(load, peer).all(works).then_some(0)
         })?;
         let waited = time(disk.waiting_ms.saturating_mul(1_000));
         let evidence = format!(
@@ -110,9 +124,12 @@ impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
 
     fn slow_disk(&self, disk: &DiskReport) -> Option<Symptom> {
         let own_us = disk.slow_sync_us()?;
-        let other_us = self.with_disk_like(disk).majority(|peer| {
-            let fastest_us = similar_disks(disk, peer).filter_map(|other| other.sync_us).min();
-            fastest_us.filter(|us| *us <= own_us / SLOWER_BY)
+        let excess = self.excess_load(disk);
+        let load = (own_us / excess >= SYNC_FLOOR_US).then_some(disk.bytes_per_second / excess)?;
+        let other_us = self.with_disk_like(load).majority(|peer| {
+            // A disk is not sick if each peer has one of the same slow kind.
+            let slowest_us = similar_disks(load, peer).filter_map(|other| other.sync_us).max();
+            slowest_us.filter(|us| *us <= own_us / excess / SLOWER_BY)
         })?;
         let evidence = format!(
             "the disk of {} is slow: a sync takes {}, and {} on other brokers",
@@ -127,7 +144,7 @@ impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
         let process = own.report.process;
         let own_us = process.slow_timers_us()?;
         let is_similar = |peer: &&Observation<'_>| {
-            is_similar_load(process.cpu_percent, peer.report.process.cpu_percent, LIGHT_CPU_PERCENT)
+            load_factor(process.cpu_percent, peer.report.process.cpu_percent, LIGHT_CPU_PERCENT) == 1
         };
         let other_us = Peers(self.0.clone().filter(is_similar))
             .majority(|peer| peer.report.process.timer_delay_us.filter(|us| *us <= own_us / SLOWER_BY))?;
@@ -154,13 +171,9 @@ impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
     }
 }
 
-fn similar_disks<'a>(
-    own: &DiskReport,
-    peer: &Observation<'a>,
-) -> impl Iterator<Item = &'a DiskReport> + use<'a> {
-    let load = own.bytes_per_second;
+fn similar_disks<'a>(load: u64, peer: &Observation<'a>) -> impl Iterator<Item = &'a DiskReport> + use<'a> {
     peer.report
         .disks
         .iter()
-        .filter(move |it| is_similar_load(load, it.bytes_per_second, LIGHT_BYTES_PER_SECOND))
+        .filter(move |it| load_factor(load, it.bytes_per_second, LIGHT_BYTES_PER_SECOND) == 1)
 }

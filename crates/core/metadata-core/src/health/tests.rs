@@ -96,10 +96,10 @@ impl Cluster {
 }
 
 #[test]
-fn a_disk_is_slow_only_above_the_floor_and_compared_with_a_similar_load() {
+fn a_disk_is_slow_only_above_the_floor_and_in_relation_to_its_load() {
     // The sync time of broker 0, that of the others, and the load of broker 0 in MiB/s.
     for (own_ms, others_ms, load, is_slow) in
-        [(50, 1, 0, true), (20, 0, 0, false), (200, 60, 0, false), (200, 1, 80, false)]
+        [(50, 1, 0, true), (20, 0, 0, false), (200, 60, 0, false), (200, 1, 80, false), (200, 1, 8, true)]
     {
         let mut cluster = Cluster::new(&["a"; 3]);
         for (id, ms) in [own_ms, others_ms, others_ms].into_iter().enumerate() {
@@ -160,7 +160,9 @@ fn the_broker_that_most_broken_links_have_in_common_is_demoted() {
     let silent = |peer, ms| LinkReport { silent_ms: Some(ms), ..link(peer) };
     let mut cluster = Cluster::new(&["a"; 3]);
     cluster.report(0).links = vec![silent(1, 3_000), silent(2, 2_500)];
-    assert_eq!(cluster.run(60_000), [(0, DemotionCause::BrokenLink)]);
+    assert_eq!(cluster.run(60_000), [(0, DemotionCause::CannotFetch)]);
+    cluster.report(1).links = vec![silent(0, 3_000)];
+    assert_eq!(cluster.run(2_000), [(0, DemotionCause::BrokenLink)]);
     let mut cluster = Cluster::new(&["a"; 3]);
     (0..3).for_each(|id| cluster.report(id).links = (0..3).map(|peer| silent(peer, 9_000)).collect());
     assert_eq!(cluster.run(60_000), [], "no demotion repairs the whole network");
@@ -170,6 +172,71 @@ fn the_broker_that_most_broken_links_have_in_common_is_demoted() {
     cluster.report(0).links = vec![silent(1, 3_000)];
     cluster.report(1);
     assert_eq!(cluster.run(1_000), [], "the pause of the leader explains its silence");
+}
+
+#[test]
+fn a_higher_load_explains_lost_packets_and_a_stall_only_in_proportion() {
+    for (load, is_demoted) in [(8, true), (80, false)] {
+        let mut lossy = healthy();
+        lossy.links.push(LinkReport { sent_packets: 1_000, lost_packets: 100, ..link(1) });
+        let mut stalled = healthy();
+        stalled.disks[0].waiting_ms = 2_000;
+        for mut report in [lossy, stalled] {
+            let mut cluster = Cluster::new(&["a"; 3]);
+            report.disks[0].bytes_per_second = load << 20;
+            cluster.reports[0] = Some(report);
+            assert_eq!(cluster.run(5_000).len(), usize::from(is_demoted), "{load}");
+        }
+    }
+}
+
+#[test]
+fn a_kind_of_disk_that_all_brokers_have_is_no_fault() {
+    let normal = healthy().disks.remove(0);
+    let slow = DiskReport { sync_us: Some(50_000), ..normal.clone() };
+    for second in [slow, DiskReport { waiting_ms: 2_000, ..normal }] {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        (0..3).for_each(|id| cluster.report(id).disks.push(second.clone()));
+        assert_eq!(cluster.run(10_000), []);
+    }
+}
+
+#[test]
+fn a_milder_cause_replaces_an_earlier_one_when_another_broker_fails() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).disks[0].waiting_ms = 3_000;
+    cluster.run(500);
+    cluster.report(0).disks[0] = DiskReport { sync_us: Some(50_000), ..healthy().disks.remove(0) };
+    assert_eq!(cluster.run(10_000), [(0, DemotionCause::StalledDisk)]);
+    cluster.report(1).disks[0].waiting_ms = 3_000;
+    assert_eq!(cluster.run(500), [(0, DemotionCause::SlowDisk), (1, DemotionCause::StalledDisk)]);
+}
+
+#[test]
+fn a_new_controller_replaces_a_slow_broker_with_repaired_ones() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    for id in [1, 2] {
+        cluster.report(id).disks[0].waiting_ms = 3_000;
+        assert_eq!(cluster.run(500).len(), id);
+    }
+    cluster.judge = HealthJudge::new(3_000);
+    cluster.reports.fill(Some(healthy()));
+    cluster.report(0).disks[0].sync_us = Some(200_000);
+    assert_eq!(cluster.run(5_000), [(0, DemotionCause::SlowDisk)]);
+}
+
+#[test]
+fn a_process_is_starved_if_it_runs_only_for_a_moment_between_long_pauses() {
+    for (running_ms, demotions) in [(500, 1), (2_000, 0)] {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        for _ in 0..2 {
+            cluster.reports[0] = None;
+            cluster.run(3_500);
+            cluster.report(0).process.timer_delay_us = Some(500_000);
+            cluster.run(running_ms);
+        }
+        assert_eq!(cluster.decisions.len(), demotions);
+    }
 }
 
 #[test]

@@ -123,9 +123,13 @@ impl Step {
             }
             14 => Command::FenceBrokers { brokers: vec![(broker_id, broker_epoch)] },
             17 if self.number.is_multiple_of(2) => {
-                let causes =
-                    [DemotionCause::SlowDisk, DemotionCause::BrokenLink, DemotionCause::UnreachableListener];
-                let cause = causes.get(usize::from(self.number / 2 % 4));
+                let causes = [
+                    DemotionCause::SlowDisk,
+                    DemotionCause::BrokenLink,
+                    DemotionCause::CannotFetch,
+                    DemotionCause::UnreachableListener,
+                ];
+                let cause = causes.get(usize::from(self.number / 2 % 5));
                 let demotion = cause.map(|&cause| Demotion { cause, ..crate::samples::demotion() });
                 Command::SetDemotion { broker_id, broker_epoch, demotion }
             }

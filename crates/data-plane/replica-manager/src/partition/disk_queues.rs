@@ -257,7 +257,7 @@ impl<T> DiskQueues<T> {
         let progress = abort_if_poisoned(self.progress.lock());
         DiskReport {
             path: data_dir.display().to_string(),
-            sync_us: progress.sync_times.summary(now).trimmed_mean(),
+            sync_us: progress.sync_times.summary(now).typical_duration_us(),
             synced_ago_ms: progress.synced_at.map(ago_ms),
             waiting_ms: progress.operations.first().map_or(0, |(_, started)| ago_ms(*started)),
             longest_ms: progress.operation_times.summary(now).max / 1_000,
