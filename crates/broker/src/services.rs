@@ -37,7 +37,7 @@ pub(crate) fn start_services(
     };
     let connection = |purpose: &str| ConnectionOptions {
         client_id: format!("dmq-broker-{broker_id}-{purpose}"),
-        failures: Some(image.clone()),
+        failures: Some(partitions.services().failure_detector()),
         ..ConnectionOptions::default()
     };
     let authorizer = Arc::new(client_rules::new_authorizer(&settings.security, image, &partitions)?);

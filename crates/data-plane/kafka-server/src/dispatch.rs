@@ -1,6 +1,6 @@
 //! Reads the header of a request, and starts it within its span and its quota.
 
-use std::sync::{Arc, Mutex, atomic::AtomicBool};
+use std::sync::{Arc, Mutex, OnceLock, atomic::AtomicBool};
 
 use auth::quotas::measure;
 use bytes::Bytes;
@@ -65,6 +65,7 @@ pub(crate) async fn start(
         is_pipelined: request.is_pipelined,
         is_long_work: false,
         has_stale_metadata: AtomicBool::new(false),
+        closing_reason: OnceLock::new(),
         arrived,
         quota,
     };

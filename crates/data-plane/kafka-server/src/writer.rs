@@ -34,6 +34,8 @@ const WRITE_BYTES: usize = 256 * 1024;
 pub(super) enum RequestOutcome {
     /// Send this response, which includes its length prefix.
     Response(EncodedResponse),
+    /// Send this response, and then close the connection for the given reason.
+    LastResponse(EncodedResponse, &'static str),
     /// Send nothing (acks=0).
     NoResponse,
     /// Close the connection for the given reason.
@@ -174,6 +176,10 @@ fn push_response(responses: &mut Vec<EncodedResponse>, outcome: RequestOutcome) 
         RequestOutcome::Response(response) => {
             responses.push(response);
             None
+        }
+        RequestOutcome::LastResponse(response, reason) => {
+            responses.push(response);
+            Some(reason.to_owned())
         }
         RequestOutcome::NoResponse => None,
         RequestOutcome::Close(reason) => Some(reason),

@@ -13,9 +13,7 @@ use common::{
     Broker, BrokerId, BrokerStatus, ClusterId, DemotionCause, Endpoint, MetadataVersion, Partition,
     limits::REPLICATION_FACTOR_MAX,
 };
-use futures_util::future::BoxFuture;
 use http_api::{AccessImage, ClusterImage, ClusterMetadata, DeltaSet, quotas::QuotaInfo};
-use kafka_client::{Address, FailureDetector};
 use metadata_core::{Event, MetadataPosition, State, recovery::is_recovered_between};
 use runtime::lock::abort_if_poisoned;
 use thiserror::Error;
@@ -168,6 +166,11 @@ impl MetadataImage {
         }
     }
 
+    /// Whether the controller has fenced `broker`, or demoted it because it cannot be reached.
+    pub fn has_failed(&self, broker: BrokerId) -> bool {
+        self.read(|state| state.broker(broker).is_some_and(|it| is_fenced(it) || is_cut_off(it)))
+    }
+
     /// Waits until the controller fences `broker` or demotes it for a broken link, or another
     /// process registers with its id. A state in which the broker already is does not count.
     pub async fn wait_for_failure(&self, broker: BrokerId) {
@@ -251,29 +254,12 @@ impl MetadataImage {
     }
 }
 
-impl FailureDetector for MetadataImage {
-    fn is_suspected(&self, address: &Address) -> bool {
-        self.read(|state| broker_at(state, address).is_some_and(|it| is_fenced(it) || is_cut_off(it)))
-    }
-
-    fn next_failure<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, ()> {
-        Box::pin(async {
-            let broker = self.wait_for(|state| Some(broker_at(state, address)?.broker_id)).await;
-            self.wait_for_failure(broker).await;
-        })
-    }
-}
-
-fn broker_at<'a>(state: &'a State, address: &Address) -> Option<&'a Broker> {
-    state.brokers().find(|it| it.inter_broker_address().is_some_and(|own| Address::from(own) == *address))
-}
-
 fn is_fenced(broker: &Broker) -> bool {
     broker.status == BrokerStatus::Offline
 }
 
 fn is_cut_off(broker: &Broker) -> bool {
-    broker.demotion.as_ref().is_some_and(|it| it.cause == DemotionCause::BrokenLink && !it.report_only)
+    broker.demoted_for() == Some(DemotionCause::BrokenLink)
 }
 
 /// Adds the changes of replicas that `event` makes.

@@ -121,7 +121,7 @@ impl RecordService {
             image: Arc::clone(image),
             partitions: partitions.clone(),
             peers: Peers::new(broker_id, image, http),
-            fetch_connections: BrokerConnections::new(connection_options(broker_id, image)),
+            fetch_connections: BrokerConnections::new(connection_options(broker_id, partitions)),
             shutdown: shutdown.clone(),
             clients: OnceLock::new(),
             leaders_as_of: AtomicU64::new(0),
@@ -220,7 +220,7 @@ impl RecordService {
             Problem::new(ErrorCode::NotReady, "this broker is not registered with a Kafka listener yet")
         })?;
         let options = ClusterOptions {
-            connection: connection_options(self.broker_id, &self.image),
+            connection: connection_options(self.broker_id, &self.partitions),
             max_block: DELIVERY_TIMEOUT,
             // Short, because REST clients wait for the result. Each broker has only a few of these
             // clients.
@@ -301,11 +301,11 @@ impl RecordService {
     }
 }
 
-fn connection_options(broker_id: BrokerId, image: &SharedImage) -> ConnectionOptions {
+fn connection_options(broker_id: BrokerId, partitions: &Partitions) -> ConnectionOptions {
     // Quotas apply to REST clients, not to the connections that brokers open on their behalf.
     ConnectionOptions {
         client_id: format!("{BROKER_CLIENT_IDS}{broker_id}-gateway"),
-        failures: Some(image.clone()),
+        failures: Some(partitions.services().failure_detector()),
         ..ConnectionOptions::default()
     }
 }

@@ -23,7 +23,7 @@ impl ShareManager {
         let services = self.replicas.services();
         loop {
             sleep(services.config().get(broker_config::OFFSETS_RETENTION_CHECK_INTERVAL_MS)).await;
-            if !services.has_current_settings() || services.config().get(broker_config::LOG_CLEANUP_PAUSED) {
+            if !services.has_session() || services.config().get(broker_config::LOG_CLEANUP_PAUSED) {
                 continue;
             }
             let minutes = services.config().get(broker_config::OFFSETS_RETENTION_MINUTES);

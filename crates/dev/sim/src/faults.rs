@@ -47,6 +47,8 @@ pub(crate) enum Fault {
     Delay { latency_ms: u64, for_ms: u64 },
     /// A tenth of the packets from the server are lost, and sent again.
     LosePackets { for_ms: u64 },
+    /// Large packets from other servers do not arrive, as with a wrong MTU (RFC 2923).
+    LoseLargePackets { for_ms: u64 },
     /// A firewall drops the connections that another broker, or all others, open to a broker.
     Firewall { from: Option<u16>, for_ms: u64 },
     /// The process runs only during a tenth of each period.
@@ -224,6 +226,7 @@ impl Fault {
             | Self::Separate { for_ms, .. }
             | Self::Delay { for_ms, .. }
             | Self::LosePackets { for_ms }
+            | Self::LoseLargePackets { for_ms }
             | Self::Firewall { for_ms, .. }
             | Self::Starve { for_ms, .. }
             | Self::SlowSyncs { for_ms, .. }

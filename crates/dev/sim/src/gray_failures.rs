@@ -30,6 +30,8 @@ pub enum GrayFailure {
     /// The process runs only during a tenth of each period of this many milliseconds.
     Starved(u64),
     LostPackets,
+    /// It receives responses to its heartbeats, but no larger change of the metadata.
+    LostLargePackets,
     /// The data that the broker sends is delayed by this many milliseconds.
     SlowLinks(u64),
     /// This server, or all other brokers, cannot connect to it.
@@ -39,8 +41,9 @@ pub enum GrayFailure {
 }
 
 impl GrayFailure {
-    fn choose(random: &mut Rng, other: u16) -> Self {
-        match random.u8(0..8) {
+    /// A fault that `is_alone` must be one for which writes wait at most [`WRITE_WAIT_MAX`].
+    fn choose(random: &mut Rng, other: u16, is_alone: bool) -> Self {
+        match random.u8(0..if is_alone { 8 } else { 9 }) {
             0 => Self::SlowSyncs(random.choice([50, 200, 800, 3_000]).unwrap_or(200)),
             1 => Self::StalledSyncs,
             2 => Self::Starved(random.choice([100, 300, 1_000]).unwrap_or(100)),
@@ -48,7 +51,8 @@ impl GrayFailure {
             4 => Self::SlowLinks(random.u64(120..=300)),
             5 => Self::UnreachableFrom(None),
             6 => Self::UnreachableFrom(Some(other)),
-            _ => Self::SeparatedFrom(other),
+            7 => Self::SeparatedFrom(other),
+            _ => Self::LostLargePackets,
         }
     }
 
@@ -58,6 +62,7 @@ impl GrayFailure {
             Self::StalledSyncs => Fault::SlowSyncs { sync_ms: for_ms, for_ms },
             Self::Starved(period_ms) => Fault::Starve { period_ms, for_ms },
             Self::LostPackets => Fault::LosePackets { for_ms },
+            Self::LostLargePackets => Fault::LoseLargePackets { for_ms },
             Self::SlowLinks(latency_ms) => Fault::Delay { latency_ms, for_ms },
             Self::UnreachableFrom(from) => Fault::Firewall { from, for_ms },
             Self::SeparatedFrom(other) => Fault::Separate { other, for_ms },
@@ -94,7 +99,7 @@ impl Plan {
             self.faults.push(PlannedFault {
                 at_ms,
                 server,
-                fault: GrayFailure::choose(random, other).lasting(for_ms),
+                fault: GrayFailure::choose(random, other, is_alone).lasting(for_ms),
             });
         }
         self.faults.sort_by_key(|planned| planned.at_ms);

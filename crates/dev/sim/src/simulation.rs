@@ -304,6 +304,10 @@ impl<'a> Simulation<'a> {
                 others.for_each(|other| network.slow_down(own, other, latency_ms, now_ms + for_ms));
             }
             Fault::LosePackets { .. } => others.for_each(|other| network.lose_packets(own, other, end_ms)),
+            Fault::LoseLargePackets { .. } => {
+                let servers = others.filter(|host| *host != CLIENTS);
+                servers.for_each(|other| network.lose_large_packets(other, own, end_ms));
+            }
             Fault::Firewall { from, .. } => {
                 let clients =
                     from.map_or(brokers, |id| vec![id]).into_iter().filter(|id| *id != planned.server);

@@ -15,7 +15,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{CoordinatorError, Host, owner::Command};
+use super::{CoordinatorError, Entry, Host, owner::Command};
 use crate::state_machine::StateMachine;
 
 /// The pending reply of an owner.
@@ -204,17 +204,27 @@ impl<M: StateMachine> Host<M> {
 
     /// Returns a partition that has an owner on this broker.
     pub fn partition(&self, partition: PartitionId) -> Result<Arc<Partition>, CoordinatorError> {
-        self.read(|owners| match owners.get(&partition) {
-            Some(entry) if entry.stage.serves() => Ok(Arc::clone(&entry.partition)),
-            Some(_) => Err(CoordinatorError::Loading),
-            None => Err(CoordinatorError::NotCoordinator),
-        })
+        self.read_serving(partition, |entry| Arc::clone(&entry.partition))
     }
 
     fn queue_of(&self, partition: PartitionId) -> Result<mpsc::Sender<Command<M>>, CoordinatorError> {
-        self.read(|owners| {
-            let entry = owners.get(&partition).ok_or(CoordinatorError::NotCoordinator)?;
-            if entry.stage.serves() { Ok(entry.queue.clone()) } else { Err(CoordinatorError::Loading) }
+        self.read_serving(partition, |entry| entry.queue.clone())
+    }
+
+    fn read_serving<T>(
+        &self,
+        id: PartitionId,
+        read: impl FnOnce(&Entry<M>) -> T,
+    ) -> Result<T, CoordinatorError> {
+        let found = self.read(|owners| {
+            owners
+                .get(&id)
+                .map(|it| if it.stage.serves() { Ok(read(it)) } else { Err(Arc::clone(&it.partition)) })
+        });
+        // Clients wait for a load, which cannot end while this broker is cut off.
+        found.ok_or(CoordinatorError::NotCoordinator)?.map_err(|partition| {
+            let is_cut_off = !partition.services().has_session() && partition.is_cut_off();
+            if is_cut_off { CoordinatorError::NotAvailable } else { CoordinatorError::Loading }
         })
     }
 }

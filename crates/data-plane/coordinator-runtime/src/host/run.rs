@@ -52,7 +52,7 @@ impl<M: StateMachine> Owner<M> {
                         failures = 0;
                     }
                 }
-                // An ordinary change of the leader, which soon ends this task.
+                // Another broker leads, or may lead by now.
                 Err(error @ LoadError::Partition(PartitionError::NotLeader)) => {
                     self.stage.fail(error.to_string())
                 }

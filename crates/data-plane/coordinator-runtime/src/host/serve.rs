@@ -441,7 +441,7 @@ impl<'a, M: StateMachine> Serving<'a, M> {
         let services = self.owner.partition.services();
         let clock = services.wall_clock();
         let wall = if M::FOLLOWS_CLOCK_BACK { clock.now_for_timers() } else { clock.now() };
-        let is_confirmed = wall.is_confirmed && (!M::EXPIRES_BY_SETTINGS || services.has_current_settings());
+        let is_confirmed = wall.is_confirmed && (!M::EXPIRES_BY_SETTINGS || services.has_session());
         Now { monotonic_ms: clock_ms - self.suspended_ms, unix_ms: wall.ms, is_confirmed }
     }
 }

@@ -5,8 +5,10 @@
 
 use std::sync::Arc;
 
+use common::PartitionId;
 use coordinator_runtime::CoordinatorTopic;
 use kafka_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator::Coordinator};
+use replica_manager::TopicRef;
 
 use super::{prelude::*, shared::topics::Node};
 
@@ -73,6 +75,11 @@ fn find(
     topic: &Result<&CoordinatorTopic, (ErrorCode, String)>,
 ) -> Coordinator {
     let found = topic.as_ref().map_err(Clone::clone).and_then(|topic| {
+        if is_cut_off(context, topic, &key) {
+            context.send_client_elsewhere();
+            let message = "this broker was the coordinator, but is cut off from the cluster".to_owned();
+            return Err((ErrorCode::COORDINATOR_NOT_AVAILABLE, message));
+        }
         let leader = topic.coordinator_of(&key);
         let node = leader
             .and_then(|id| context.server.image.read(|state| Node::find(state, id, context.listener())));
@@ -89,6 +96,13 @@ fn find(
             Coordinator { key, node_id: -1, port: -1, error_code, error_message, ..Coordinator::default() }
         }
     }
+}
+
+fn is_cut_off(context: &RequestContext, topic: &CoordinatorTopic, key: &str) -> bool {
+    let partitions = &context.server.partitions;
+    let own = |id: PartitionId| partitions.requested(TopicRef::Name(topic.name()), id.0).ok();
+    !partitions.services().has_session()
+        && topic.partition_of(key).and_then(own).is_some_and(|it| it.is_cut_off())
 }
 
 fn authorize(mut request: FindCoordinatorRequest, guard: &Guard<'_>) -> Verdict<FindCoordinatorRequest> {

@@ -36,10 +36,7 @@ use super::{
         topics::{Node, choose_controller, is_listed, wait_for_brokers},
     },
 };
-use crate::{
-    Server,
-    cost::{LISTED_BYTES, repeats::merge},
-};
+use crate::cost::{LISTED_BYTES, repeats::merge};
 
 /// How long a client waits for a topic that is created automatically.
 const AUTO_CREATE_WAIT: Duration = Duration::from_secs(5);
@@ -125,7 +122,7 @@ async fn handle(context: Arc<RequestContext>, request: MetadataRequest) -> Metad
         replace_listener_errors(&mut response);
     }
     if !server.partitions.services().has_session() {
-        remove_isolated_leader(server, &mut response);
+        remove_isolated_leader(&context, &mut response);
     }
     response
 }
@@ -155,15 +152,23 @@ fn remove_offline_replicas(response: &mut MetadataResponse) {
 
 /// If this broker has lost contact with the controllers, removes it as the leader of partitions
 /// that it does not serve. Otherwise, clients would keep coming back to it.
-fn remove_isolated_leader(server: &Server, response: &mut MetadataResponse) {
+fn remove_isolated_leader(context: &RequestContext, response: &mut MetadataResponse) {
+    let server = &context.server;
+    let (mut has_removed, mut serves_any) = (false, false);
     for topic in &mut response.topics {
         let led = topic.partitions.iter_mut().filter(|it| it.leader_id == server.settings.broker_id.0);
         for partition in led {
             let found = server.partitions.requested(TopicRef::Id(topic.topic_id), partition.partition_index);
             if found.is_ok_and(|found| found.is_cut_off()) {
                 (partition.leader_id, partition.error_code) = (-1, ErrorCode::LEADER_NOT_AVAILABLE);
+                has_removed = true;
+            } else {
+                serves_any = true;
             }
         }
+    }
+    if has_removed && !serves_any {
+        context.send_client_elsewhere();
     }
 }
 

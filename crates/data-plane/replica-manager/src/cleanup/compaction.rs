@@ -272,11 +272,6 @@ mod tests {
     }
 
     #[test]
-    fn compaction_removes_nothing_with_outdated_settings() {
-        assert_canceled_by(|_, it| it.services.session.set_settings_expiry(None));
-    }
-
-    #[test]
     fn a_running_compaction_stops_when_the_cleanup_is_paused() {
         assert_canceled_by(|_, it| Arc::make_mut(&mut it.lock().desired.config).is_cleanup_paused = true);
     }

@@ -707,7 +707,7 @@ impl DirectoryReconciler {
     /// not enough, purges another topic once the data has been removed.
     async fn free_space(&mut self) {
         // Outdated metadata can list a topic as deleted although it was restored.
-        if !self.partitions.services().has_current_settings() || self.is_cleanup_paused() {
+        if !self.partitions.services().has_session() || self.is_cleanup_paused() {
             return;
         }
         let mut full = Vec::new();

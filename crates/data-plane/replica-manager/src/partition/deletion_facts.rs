@@ -17,7 +17,7 @@ impl PartitionState {
         let tier = self.desired.tier().with_storage(partition.services.tier.reader().is_some());
         Some(DeletionFacts {
             deletion,
-            settings: partition.services.has_current_settings().then_some(CleanupSettings {
+            settings: partition.services.has_session().then_some(CleanupSettings {
                 deletes: config.cleanup_policy.delete,
                 compacts: config.cleanup_policy.compact,
                 is_paused: config.is_cleanup_paused,

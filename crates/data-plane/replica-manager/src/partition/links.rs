@@ -1,4 +1,4 @@
-//! The measurements of the replication links to other brokers.
+//! The measurements of the replication links to other brokers, and the failures that they show.
 
 use std::{
     collections::BTreeMap,
@@ -6,10 +6,13 @@ use std::{
     time::Duration,
 };
 
-use common::BrokerId;
-use metadata_core::health::LinkReport;
+use common::{Broker, BrokerId};
+use futures_util::future::BoxFuture;
+use kafka_client::{Address, FailureDetector};
+use metadata_cache::image::SharedImage;
+use metadata_core::{State, health::LinkReport};
 use runtime::{RecentSamples, clock::as_ms, lock::abort_if_poisoned};
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 use transport::{TcpStatistics, WriteHalf};
 
 /// The links of a broker, with one entry for each peer.
@@ -21,6 +24,15 @@ pub(crate) struct Links(Mutex<BTreeMap<BrokerId, Arc<Link>>>);
 pub(crate) struct Link {
     created: Instant,
     state: Mutex<LinkState>,
+    /// Notified if the peer does not respond while no controller can decide which side has failed.
+    pub(crate) timed_out: Notify,
+}
+
+/// Ends the connections to brokers that have failed, or from which this one is cut off.
+#[derive(Debug)]
+pub(super) struct PeerFailures {
+    pub(super) image: SharedImage,
+    pub(super) links: Arc<Links>,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +54,8 @@ pub(crate) struct LinkSampler {
 
 impl Links {
     pub(crate) fn to(&self, peer: BrokerId) -> Arc<Link> {
-        let new = || Arc::new(Link { created: Instant::now(), state: Mutex::default() });
+        let new =
+            || Arc::new(Link { created: Instant::now(), state: Mutex::default(), timed_out: Notify::new() });
         Arc::clone(abort_if_poisoned(self.0.lock()).entry(peer).or_insert_with(new))
     }
 
@@ -86,6 +99,28 @@ impl Link {
         let mut state = abort_if_poisoned(self.state.lock());
         change(&mut state, self.created.elapsed())
     }
+}
+
+impl FailureDetector for PeerFailures {
+    fn is_suspected(&self, address: &Address) -> bool {
+        self.image.read(|state| broker_at(state, address)).is_some_and(|id| self.image.has_failed(id))
+    }
+
+    fn next_failure<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, ()> {
+        Box::pin(async {
+            let broker = self.image.wait_for(|state| broker_at(state, address)).await;
+            let link = self.links.to(broker);
+            tokio::select! {
+                () = self.image.wait_for_failure(broker) => {}
+                () = link.timed_out.notified() => {}
+            }
+        })
+    }
+}
+
+fn broker_at(state: &State, address: &Address) -> Option<BrokerId> {
+    let is_at = |it: &&Broker| it.inter_broker_address().is_some_and(|own| Address::from(own) == *address);
+    state.brokers().find(is_at).map(|it| it.broker_id)
 }
 
 impl LinkSampler {

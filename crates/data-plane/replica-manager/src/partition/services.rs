@@ -9,6 +9,7 @@ use std::{
 
 use commit_log::{OpenFiles, disk::Disk};
 use common::{BrokerId, PartitionId, TopicId};
+use kafka_client::FailureDetector;
 use metadata_cache::{broker_config::LiveConfig, wall_clock::WallClock};
 use metadata_core::health::{HealthReport, ProcessReport};
 use replica::PartitionMetadata;
@@ -22,8 +23,14 @@ use settings::topic_config::{FlushPolicy, TopicConfig};
 use tokio::sync::Notify;
 
 use super::{
-    IntegrityMetrics, Partition, Peers, ProducerPools, activity::Activity, confirmations::Confirmations,
-    decompression::Decompression, disk_queues::SyncQueues, links::Links, now::Now, session::Session,
+    IntegrityMetrics, Partition, Peers, ProducerPools,
+    activity::Activity,
+    confirmations::Confirmations,
+    decompression::Decompression,
+    disk_queues::SyncQueues,
+    links::{Links, PeerFailures},
+    now::Now,
+    session::Session,
     tier_access::TierAccess,
 };
 use crate::disk_space::{MIN_FREE_BYTES_DEFAULT, disks::Disks};
@@ -86,7 +93,7 @@ pub struct Services {
     pub(crate) confirmations: Confirmations,
     pub(crate) disks: Arc<Disks>,
     pub(crate) session: Session,
-    pub(crate) links: Links,
+    pub(crate) links: Arc<Links>,
     /// Unset until replication has started.
     peers: OnceLock<Peers>,
     clock: MonotonicClock,
@@ -121,7 +128,7 @@ impl Services {
             confirmations: Confirmations::default(),
             disks: Arc::default(),
             session: Session::new(clock),
-            links: Links::default(),
+            links: Arc::default(),
             peers: OnceLock::new(),
             clock,
             wall_clock: WallClock::new(clock),
@@ -167,6 +174,11 @@ impl Services {
         }
     }
 
+    /// Returns the detector for all connections to other brokers.
+    pub fn failure_detector(&self) -> Arc<dyn FailureDetector> {
+        Arc::new(PeerFailures { image: Arc::clone(self.config.image()), links: Arc::clone(&self.links) })
+    }
+
     /// Adds the pools of all partitions to the metrics.
     pub fn report_pools(&self, pools: &mut PoolCollector) {
         self.decompression.report_pools(pools);
@@ -199,13 +211,9 @@ impl Services {
         &self.integrity
     }
 
-    /// Whether this broker has applied all changes that are older than a session timeout.
-    /// Automatic deletions require this, because a missed change may forbid them.
-    pub fn has_current_settings(&self) -> bool {
-        self.session.has_current_settings()
-    }
-
-    /// Whether the session with the controllers is still valid.
+    /// Whether the session with the controllers is still valid. This broker has then applied all
+    /// changes that are older than a session timeout. Automatic deletions require that, because a
+    /// missed change may forbid them.
     pub fn has_session(&self) -> bool {
         self.session.is_valid()
     }

@@ -1,4 +1,4 @@
-//! How current the metadata of the replicas is. Replication renews the deadlines.
+//! How current the metadata of the replicas is. Replication renews the deadline.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,19 +13,16 @@ use super::pause_gate::PauseGate;
 pub(crate) struct Session {
     clock: MonotonicClock,
     ends_ms: AtomicU64,
-    /// When the applied settings count as outdated.
-    settings_expire_ms: AtomicU64,
     pub(super) metadata_version: watch::Sender<MetadataVersion>,
     pub(crate) pause_gate: PauseGate,
 }
 
 impl Session {
-    /// Creates a session without deadlines.
+    /// Creates a session without a deadline.
     pub(super) fn new(clock: MonotonicClock) -> Self {
         Self {
             clock,
             ends_ms: AtomicU64::new(u64::MAX),
-            settings_expire_ms: AtomicU64::new(u64::MAX),
             metadata_version: watch::Sender::default(),
             pause_gate: PauseGate::default(),
         }
@@ -33,10 +30,6 @@ impl Session {
 
     pub(super) fn is_valid(&self) -> bool {
         self.clock.now_ms() < self.ends_ms.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn has_current_settings(&self) -> bool {
-        self.is_valid() && self.clock.now_ms() < self.settings_expire_ms.load(Ordering::Relaxed)
     }
 
     /// Returns a lower bound on the metadata version that every partition has applied.
@@ -54,15 +47,7 @@ impl Session {
     /// The argument is a point in time, not a duration. If the process is paused, the session still
     /// expires on time.
     pub(crate) fn set_end(&self, ends: Option<Instant>) {
-        self.ends_ms.store(self.deadline_ms(ends), Ordering::Relaxed);
-    }
-
-    pub(crate) fn set_settings_expiry(&self, expiry: Option<Instant>) {
-        self.settings_expire_ms.store(self.deadline_ms(expiry), Ordering::Relaxed);
-    }
-
-    fn deadline_ms(&self, deadline: Option<Instant>) -> u64 {
-        deadline.map_or(0, |at| self.clock.ms_at(at))
+        self.ends_ms.store(ends.map_or(0, |at| self.clock.ms_at(at)), Ordering::Relaxed);
     }
 }
 

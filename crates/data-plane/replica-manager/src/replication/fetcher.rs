@@ -7,7 +7,7 @@
 use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus};
+use common::{BrokerEpoch, BrokerId, BrokerStatus};
 use kafka_client::{Address, ConnectionOptions};
 use kafka_wire::{
     decode_response, encode_request,
@@ -64,12 +64,15 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    /// Whether the leader has partitions for this broker, or is demoted. In that case, only this
-    /// connection can show that the link works again.
+    /// Whether the leader has partitions for this broker, or one of the two is demoted. In that
+    /// case, only this connection can show that the link works again.
     fn is_needed(&self) -> bool {
-        let is_demoted = |it: &Broker| it.status == BrokerStatus::Online && it.demotion.is_some();
         self.assignment.len() > 0
-            || self.context.image.read(|state| state.broker(self.leader).is_some_and(is_demoted))
+            || self.context.image.read(|state| {
+                let is_demoted = |id| state.broker(id).is_some_and(|it| it.demotion.is_some());
+                state.broker(self.leader).is_some_and(|it| it.status == BrokerStatus::Online)
+                    && (is_demoted(self.leader) || is_demoted(self.context.options.broker_id))
+            })
     }
 
     /// Keeps a connection while it is needed. Runs until it is dropped.
@@ -91,6 +94,9 @@ impl Fetcher {
             let Err(error) = ended else { continue };
             self.context.metrics.failed_fetches.inc();
             self.link.set_error(error.to_string());
+            if error.kind() == io::ErrorKind::TimedOut && !self.context.services.has_session() {
+                self.link.timed_out.notify_waiters();
+            }
             // A leader that shuts down closes its connections.
             let status = self.context.image.read(|state| state.broker(self.leader).map(|it| it.status));
             if failures == 0 && status != Some(BrokerStatus::Draining) {
@@ -116,7 +122,9 @@ impl Fetcher {
         let mut stream =
             transport::connect_within(&address.host, options.session_timeout, self.connect(&address, epoch))
                 .await
-                .map_err(|error| io::Error::other(format!("cannot connect to {address}: {error}")))?;
+                .map_err(|error| {
+                    io::Error::new(error.kind(), format!("cannot connect to {address}: {error}"))
+                })?;
         tracing::debug!(event = "replication.connected", leader = %self.leader, %address, "connected to a leader");
         let started = Instant::now();
         let ended = self.follow(&mut stream, epoch).await;

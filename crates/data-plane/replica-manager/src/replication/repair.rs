@@ -168,7 +168,7 @@ impl Repairer {
             client_id: format!("dmq-broker-{}-repair", self.context.options.broker_id),
             connection_setup_timeout: self.context.options.session_timeout,
             request_timeout: self.context.options.socket_timeout,
-            failures: Some(self.context.image.clone()),
+            failures: Some(self.services.failure_detector()),
             ..ConnectionOptions::default()
         };
         let connection = Connection::open(&address, &options).await?;

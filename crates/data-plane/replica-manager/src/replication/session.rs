@@ -18,6 +18,7 @@ const PAUSE_WITHOUT: Duration = Duration::from_millis(25);
 /// it from when they received that request, which is later, so they never consider the broker dead
 /// while its session lasts. Without a session, this broker may have been replaced as a leader. An
 /// expired session therefore resumes only after the partitions have caught up with the metadata.
+/// It also expires if they fall behind, because a demotion replaces leaders despite heartbeats.
 pub(super) async fn watch(
     services: Arc<Services>,
     link: ControllerHandle,
@@ -25,7 +26,7 @@ pub(super) async fn watch(
     stop: StopSignal,
 ) {
     let mut session = Renewal::default();
-    let mut settings = SettingsLease::default();
+    let mut lease = MetadataLease::default();
     let mut pauses = PauseDetector::new(&services.session.pause_gate, session_timeout / 2);
     loop {
         if pauses.detect() {
@@ -34,9 +35,8 @@ pub(super) async fn watch(
         }
         let status = link.status();
         let ends = status.last_success_sent.map(|sent| link.instant_of(sent) + session_timeout);
-        let ends = ends.filter(|ends| *ends > Instant::now());
         let metadata = (status.known_version, services.session.metadata_version());
-        services.session.set_settings_expiry(settings.update(metadata, ends));
+        let ends = lease.update(metadata, ends).min(ends).filter(|ends| *ends > Instant::now());
         // The session may have ended and started again since the last check.
         let ends = session.update(metadata, ends, !services.has_session());
         services.session.set_end(ends);
@@ -80,17 +80,17 @@ impl Renewal {
     }
 }
 
-/// Limits the age of the applied settings. A session does not: heartbeats can succeed while the
-/// broker cannot pull or apply the metadata.
+/// Limits the age of the applied metadata. Heartbeats can succeed while the broker cannot pull or
+/// apply it.
 #[derive(Debug, Default)]
-struct SettingsLease {
+struct MetadataLease {
     ends: Option<Instant>,
     /// A reported version that is not applied yet, and the expiry that applying it grants.
     pending: Option<(MetadataVersion, Option<Instant>)>,
 }
 
-impl SettingsLease {
-    /// Returns when the settings count as outdated. See [`Renewal::update`] for the arguments.
+impl MetadataLease {
+    /// Returns when the metadata counts as outdated. See [`Renewal::update`] for the arguments.
     fn update(
         &mut self,
         (known, applied): (MetadataVersion, MetadataVersion),
@@ -118,8 +118,8 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_renew_the_settings_only_when_their_version_is_applied() {
-        let mut lease = SettingsLease::default();
+    fn heartbeats_renew_the_lease_only_when_their_version_is_applied() {
+        let mut lease = MetadataLease::default();
         let start = Instant::now();
         let at = |seconds| Some(start + Duration::from_secs(seconds));
         assert_eq!(lease.update(versions(4, 4), at(1)), at(1));

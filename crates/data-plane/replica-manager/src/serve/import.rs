@@ -121,7 +121,7 @@ impl Import {
         let now = self.partition.services.now();
         let retention = retention_limits(&state.desired.config);
         let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
-        let expired_end = match retention.filter(|_| self.partition.services.has_current_settings()) {
+        let expired_end = match retention.filter(|_| self.partition.services.has_session()) {
             Some(retention) => log.expired_end(&retention, now.wall.confirmed_ms(), leader.high_watermark()),
             None => log.log_start(),
         };

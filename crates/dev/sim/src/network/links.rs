@@ -10,6 +10,9 @@ type Link = (Ipv4Addr, Ipv4Addr);
 /// Linux waits at least this long until it sends a lost packet again.
 const RETRANSMISSION_MS: u64 = 200;
 
+/// The largest packet that passes a link with a wrong MTU.
+pub(super) const SMALL_PACKET_BYTES: usize = 1_400;
+
 /// The state of all links. Faults end automatically at a given time.
 #[derive(Debug)]
 pub(super) struct Links {
@@ -20,6 +23,8 @@ pub(super) struct Links {
     slow: BTreeMap<Link, (u64, u64)>,
     /// Links that lose packets, with the time at which the fault ends.
     pub(super) lossy: BTreeMap<Link, u64>,
+    /// Links that lose all large packets, with the same time.
+    pub(super) narrow: BTreeMap<Link, u64>,
     /// The clients and servers whose connections hold back all data, with the same time.
     pub(super) filtered: BTreeMap<Link, u64>,
     random: Rng,
@@ -28,8 +33,8 @@ pub(super) struct Links {
 impl Links {
     /// Creates links with a random latency in this range, at least 1 ms.
     pub(super) fn new(latency_ms: RangeInclusive<u64>, random: Rng) -> Self {
-        let (blocked, slow, lossy, filtered) = Default::default();
-        Self { latency_ms, blocked, slow, lossy, filtered, random }
+        let (blocked, slow, lossy, narrow, filtered) = Default::default();
+        Self { latency_ms, blocked, slow, lossy, narrow, filtered, random }
     }
 
     pub(super) fn block(&mut self, link: Link, until_ms: u64) {
@@ -43,7 +48,7 @@ impl Links {
 
     /// Removes the faults that have ended.
     pub(super) fn end_faults(&mut self, now_ms: u64) {
-        for faults in [&mut self.blocked, &mut self.lossy, &mut self.filtered] {
+        for faults in [&mut self.blocked, &mut self.lossy, &mut self.narrow, &mut self.filtered] {
             faults.retain(|_, until_ms| now_ms < *until_ms);
         }
         self.slow.retain(|_, (_, until_ms)| now_ms < *until_ms);

@@ -15,7 +15,7 @@ use fastrand::Rng;
 
 use super::{
     connection::{Connection, Segment, Side},
-    links::Links,
+    links::{Links, SMALL_PACKET_BYTES},
     wakeups::Wakeups,
 };
 use crate::events::EventHash;
@@ -116,6 +116,11 @@ impl Network {
         self.state().links.lossy.insert((from, to), until_ms);
     }
 
+    /// Stops connections from one host to another at their first large packet, until `until_ms`.
+    pub(crate) fn lose_large_packets(&self, from: Ipv4Addr, to: Ipv4Addr, until_ms: u64) {
+        self.state().links.narrow.insert((from, to), until_ms);
+    }
+
     /// Holds back the data of all connections that `client` opens to `server`, until `until_ms`.
     pub(crate) fn filter(&self, client: Ipv4Addr, server: Ipv4Addr, until_ms: u64) {
         self.state().links.filtered.insert((client, server), until_ms);
@@ -206,6 +211,8 @@ impl NetworkState {
         statistics.lost += u32::from(loss_ms.is_some());
         statistics.round_trip = Duration::from_millis(self.links.mean_round_trip_ms(link));
         let due_ms = self.now_ms + self.links.latency(link, self.now_ms) + loss_ms.unwrap_or(0);
+        let is_large = matches!(&segment, Segment::Data(bytes) if bytes.len() > SMALL_PACKET_BYTES);
+        let due_ms = self.links.narrow.get(&link).filter(|_| is_large).map_or(due_ms, |it| due_ms.max(*it));
         connection.end_mut(to).push(due_ms, segment);
         self.due.push(Reverse((due_ms, id)));
     }

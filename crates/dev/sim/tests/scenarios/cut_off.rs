@@ -99,7 +99,9 @@ fn an_isolated_leader_rejects_requests_of_clients() {
             (NOT_LEADER, NOT_LEADER)
         );
         assert_eq!(metadata_leader(&mut other).await, (-1, ErrorCode::LEADER_NOT_AVAILABLE));
+        assert!(other.is_closed().await);
         // The broker leads again and has kept both records.
+        let mut other = Client::new(&broker).await;
         cluster.start(1).await;
         eventually("the broker leads again", async || list_offsets(&mut other).await == ErrorCode::NONE)
             .await;

@@ -4,7 +4,13 @@ use std::time::Duration;
 
 use common::{BrokerId, Demotion, DemotionCause, ListenerName};
 use drill::{RecordLoad, RecordWorkload};
-use kafka_wire::{ErrorCode, messages::FetchRequest};
+use kafka_wire::{
+    ErrorCode,
+    messages::{
+        FetchRequest, FindCoordinatorRequest, MetadataRequest, OffsetCommitRequest,
+        offset_commit::OffsetCommitRequestTopic,
+    },
+};
 use metadata_client::api;
 use metadata_node::simulation::MemoryFault;
 use serde_json::json;
@@ -13,8 +19,8 @@ use tokio::time::Instant;
 
 use crate::support::{
     BrokerFixture, WAIT_TIMEOUT,
-    kafka::{Client, fetch_partition, fetch_request},
-    metadata::{create_topic, set_demotion},
+    kafka::{Client, batch, fetch_partition, fetch_request, produce_request},
+    metadata::{create_topic, set_demotion, set_topic_config},
 };
 
 const BROKERS: [u16; 3] = [101, 102, 103];
@@ -108,6 +114,16 @@ fn a_process_with_long_pauses_is_avoided_within_10_seconds() {
 }
 
 #[test]
+fn a_process_whose_pauses_outlast_its_session_is_demoted() {
+    scenario(async |cluster| {
+        start(cluster).await.finish(WAIT_TIMEOUT).await.unwrap();
+        cluster.impair(SICK, GrayFailure::Starved(4_000), FOREVER_MS).await;
+        sleep_ms(13_000).await;
+        assert_eq!(causes(cluster).await, [(SICK, DemotionCause::Starved)]);
+    });
+}
+
+#[test]
 fn a_lossy_link_is_avoided_within_10_seconds() {
     goes_around(GrayFailure::LostPackets, DemotionCause::SlowLink, 3_000);
 }
@@ -144,6 +160,128 @@ fn a_rest_write_does_not_wait_for_a_leader_that_is_lost_or_cut_off() {
             began.assert_ms(0..=5_000);
         });
     }
+}
+
+#[test]
+fn a_demoted_broker_that_receives_no_metadata_stops_leading() {
+    scenario(async |cluster| {
+        start(cluster).await.finish(WAIT_TIMEOUT).await.unwrap();
+        create_topic(cluster, "wide", 50, &[103, 101, 102]).await;
+        let partitions = cluster.call(api::topic("orders")).await.partitions;
+        let led = partitions.iter().find(|it| it.leader == Some(BrokerId(SICK.into()))).unwrap().id.0;
+        let mut client = Client::at(&cluster.kafka_address(SICK)).await;
+        let mut write = async || {
+            let response = client.call(9, &produce_request(1, led, batch(&["x"]))).await;
+            response.responses[0].partition_responses[0].error_code
+        };
+        assert_eq!(write().await, ErrorCode::NONE);
+        cluster.impair(SICK, GrayFailure::LostLargePackets, FOREVER_MS).await;
+        cluster.impair(SICK, GrayFailure::UnreachableFrom(None), FOREVER_MS).await;
+        eventually("other brokers lead", async || roles(cluster, SICK).await == (0, 0)).await;
+        assert_eq!(write().await, ErrorCode::NONE, "the broker has not received that change");
+        sleep_ms(3_500).await;
+        assert_eq!(write().await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    });
+}
+
+#[test]
+fn a_broker_that_is_cut_off_sends_its_clients_elsewhere() {
+    scenario(async |cluster| {
+        start(cluster).await.finish(WAIT_TIMEOUT).await.unwrap();
+        let find = FindCoordinatorRequest { key: "billing".into(), ..Default::default() };
+        let mut any = Client::at(&cluster.kafka_address(101)).await;
+        eventually("a coordinator exists", async || any.call(3, &find).await.node_id > 0).await;
+        let coordinator = u16::try_from(any.call(3, &find).await.node_id).unwrap();
+        let mut client = Client::at(&cluster.kafka_address(coordinator)).await;
+        let topic = OffsetCommitRequestTopic {
+            name: "orders".into(),
+            partitions: vec![Default::default()],
+            ..Default::default()
+        };
+        let request =
+            OffsetCommitRequest { group_id: "billing".into(), topics: vec![topic], ..Default::default() };
+        let mut commit = async || client.call(8, &request).await.topics[0].partitions[0].error_code;
+        eventually("it has loaded", async || commit().await == ErrorCode::NONE).await;
+        for other in [1, 101, 102, 103].into_iter().filter(|id| *id != coordinator) {
+            cluster.partition(coordinator, other).await;
+        }
+        // This commit waits for the followers, and makes the coordinator discard its state.
+        assert_ne!(commit().await, ErrorCode::NONE);
+        for _ in 0..10 {
+            sleep_ms(1_000).await;
+            assert_eq!(commit().await, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        }
+        assert_eq!(client.call(3, &find).await.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        assert!(client.is_closed().await);
+        let mut client = Client::at(&cluster.kafka_address(coordinator)).await;
+        let metadata = client.call(9, &MetadataRequest { topics: None, ..Default::default() }).await;
+        assert!(
+            metadata
+                .topics
+                .iter()
+                .flat_map(|it| &it.partitions)
+                .all(|it| it.leader_id != i32::from(coordinator))
+        );
+        assert!(client.is_closed().await);
+    });
+}
+
+#[test]
+fn a_broker_that_cannot_fetch_leads_the_partitions_that_need_it() {
+    scenario(async |cluster| {
+        let records = start(cluster).await;
+        for (name, replicas) in [("led", [103, 101]), ("followed", [101, 103])] {
+            create_topic(cluster, name, 1, &replicas).await;
+            set_topic_config(cluster, name, "min.insync.replicas", "2").await;
+        }
+        for other in [101, 102] {
+            cluster.impair(other, GrayFailure::UnreachableFrom(Some(SICK)), FOREVER_MS).await;
+        }
+        let mut client = Client::at(&cluster.kafka_address(SICK)).await;
+        for pause_ms in [5_000, 60_000] {
+            sleep_ms(pause_ms).await;
+            let expected = (vec![(SICK, DemotionCause::CannotFetch)], (0, 0));
+            assert_eq!((causes(cluster).await, roles(cluster, SICK).await), expected);
+            for name in ["led", "followed"] {
+                let mut request = produce_request(-1, 0, batch(&["x"]));
+                request.topic_data[0].name = name.into();
+                let response = client.call(9, &request).await;
+                assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+            }
+        }
+        assert_nothing_lost(records).await;
+    });
+}
+
+#[test]
+fn a_sick_follower_of_the_only_leader_is_demoted_first() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&BROKERS, &[]).await;
+        create_topic(cluster, "orders", 1, &[101, 102, 103]).await;
+        sleep_ms(4_000).await;
+        for other in [101, 102] {
+            cluster.impair(other, GrayFailure::UnreachableFrom(Some(SICK)), FOREVER_MS).await;
+        }
+        sleep_ms(4_500).await;
+        assert_eq!((roles(cluster, 101).await, roles(cluster, SICK).await), ((1, 1), (0, 0)));
+    });
+}
+
+#[test]
+fn a_broker_with_a_broken_link_is_not_ready_for_a_load_balancer() {
+    scenario(async |cluster| {
+        start(cluster).await.finish(WAIT_TIMEOUT).await.unwrap();
+        let broker = BrokerFixture::of(cluster, SICK);
+        for (failure, status) in [(GrayFailure::SlowSyncs(200), 200), (GrayFailure::SeparatedFrom(101), 503)]
+        {
+            cluster.impair(SICK, failure, FOREVER_MS).await;
+            sleep_ms(8_000).await;
+            assert_eq!(
+                (causes(cluster).await[0].0, broker.get("/readyz").await.status.as_u16()),
+                (SICK, status)
+            );
+        }
+    });
 }
 
 #[test]

@@ -30,7 +30,7 @@ use crate::support::{
     BrokerFixture,
     groups::{NO_REBALANCE_DELAY, post_to_group, set_group_config, start_coordinator},
     kafka::{Client, batch, fetch_request, produce_request},
-    metadata::{PUSH_MS, add_partitions, delete_topic, id_of_topic},
+    metadata::{PUSH_MS, add_partitions, create_topic, delete_topic, id_of_topic},
 };
 
 const ACCEPT: i8 = 1;
@@ -249,6 +249,29 @@ fn a_state_write_does_not_wait_for_earlier_requests_of_its_connection() {
         assert_eq!(written.results[0].partitions[0].error_code, ErrorCode::NONE);
         broker.stop().await;
     });
+}
+
+#[test]
+fn an_acknowledgement_does_not_wait_for_a_state_from_which_the_leader_is_cut_off() {
+    // At least two of these leaders do not store the state themselves.
+    for replicas in [[101_u16, 102, 103], [102, 103, 101], [103, 101, 102]] {
+        scenario(async move |cluster| {
+            cluster.start_brokers(&replicas, &["share.coordinator.state.topic.num.partitions=1"]).await;
+            create_topic(cluster, "orders", 1, &replicas.map(i32::from)).await;
+            let [leader, others @ ..] = replicas;
+            let broker = BrokerFixture::of(cluster, leader);
+            start_at(&broker, "earliest").await;
+            produce(&broker, &["a"]).await;
+            let mut member = Member::new(&broker, "a").await;
+            member.acquire().await;
+            for other in others.into_iter().chain([1]) {
+                cluster.partition(leader, other).await;
+            }
+            let began = Stopwatch::start();
+            assert_eq!(member.acknowledge(0, 0, ACCEPT).await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            began.assert_ms(0..=4_500);
+        });
+    }
 }
 
 #[test]

@@ -90,6 +90,8 @@ pub(crate) struct RequestContext {
     pub(crate) is_long_work: bool,
     /// Whether [`RequestContext::catch_up`] has failed.
     pub(crate) has_stale_metadata: AtomicBool,
+    /// Set if the connection ends after the response.
+    pub(crate) closing_reason: OnceLock<&'static str>,
     pub(crate) arrived: Instant,
     pub(crate) quota: RequestQuota,
 }
@@ -173,7 +175,17 @@ impl RequestContext {
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {reason}");
             return RequestOutcome::Close(reason);
         }
-        RequestOutcome::Response(EncodedResponse { memory, records_memory, ..join_pieces(&frame, records) })
+        let response = EncodedResponse { memory, records_memory, ..join_pieces(&frame, records) };
+        match self.closing_reason.get() {
+            Some(reason) => RequestOutcome::LastResponse(response, reason),
+            None => RequestOutcome::Response(response),
+        }
+    }
+
+    /// Closes the connection after the response, because only another broker can know the answer.
+    /// Clients repeat a lookup on an idle connection for as long as they have one.
+    pub(crate) fn send_client_elsewhere(&self) {
+        self.closing_reason.get_or_init(|| "this broker is cut off from the controllers and its followers");
     }
 
     pub(crate) fn take_processing_memory(&self) -> Reservation {
