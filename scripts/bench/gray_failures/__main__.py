@@ -11,7 +11,7 @@ from pathlib import Path
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from clients import TOPIC, Clients
+from clients import SMALL_TOPICS, TOPIC, Clients
 from faults import FAULTS, SICK
 from hosts import HOSTS, Dmq, Kafka, background, run, wait_until
 
@@ -30,7 +30,7 @@ def measure(system, name, partitions, logs):
         hosts.start()
         admin = AdminClient({"bootstrap.servers": hosts.bootstrap, "log_level": 0})
         assert wait_until(lambda: len(admin.list_topics(timeout=60).brokers) == len(HOSTS), 60), "brokers are missing"
-        for created in admin.create_topics([NewTopic(TOPIC, partitions, 3), NewTopic("transactions", 3, 3)]).values():
+        for created in admin.create_topics([NewTopic(TOPIC, partitions, 3), *(NewTopic(it, 3, 3) for it in SMALL_TOPICS)]).values():
             created.result()
         clients = Clients(hosts, partitions, has_rest=is_ours)
         is_working = lambda writes: len(writes) > 20 and all(it[3] and it[1] < 1 for it in writes[-20:-10])
@@ -83,7 +83,7 @@ def summarize(result):
     """Returns a row of the table, and the missed targets."""
     fault, factor, end = FAULTS[result["fault"]], slack(result["partitions"]), result["seconds"]
     cells, misses = [], []
-    for client in "librdkafka", "Java", "transactions", "REST", "jobs":
+    for client in "librdkafka", "Java", "groups", "transactions", "REST", "jobs":
         writes = result["writes"].get(client, [])
         longest = percentile(writes, -NORMAL_SECONDS, end, 100)
         normal, late = percentile(writes, -NORMAL_SECONDS, -1, 90), percentile(writes, 10 * factor, end, 90)
@@ -169,7 +169,7 @@ def main():
         return json.loads(file.read_text()) if file.exists() else None
 
     print("Each client: the longest write; p90 before the fault → after 10 s (20 s with many partitions).\n")
-    print("| fault | system | partitions | librdkafka | Java | transactions | REST | jobs | demoted after | back after |\n" + "|---" * 10 + "|")
+    print("| fault | system | partitions | librdkafka | Java | groups | transactions | REST | jobs | demoted after | back after |\n" + "|---" * 11 + "|")
     results, misses = [], []
     with ThreadPoolExecutor(options.jobs) as pool:
         for (system, fault), result in zip(runs, pool.map(result_of, runs)):

@@ -10,6 +10,8 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from hosts import HERE, JAVA, REST_PORT, background, http, ip
 
 TOPIC = "orders"
+#: Topics with three partitions. Each group reads the one with its name.
+SMALL_TOPICS = ["transactions", "group-0", "group-1", "group-2"]
 RECORDS_PER_SECOND = 100
 
 
@@ -24,6 +26,7 @@ class Clients:
         # The ids have their coordinators on all three brokers.
         for number in range(3):
             self.repeat("transactions", self.transaction(f"client-{number}"))
+            self.repeat("groups", self.round_trip(f"group-{number}", "consumer" if number % 2 else "classic"))
         if has_rest:
             api = f"http://{ip(1)}:{REST_PORT}/api/v1"
             self.repeat("REST", lambda: http(f"{api}/topics/{TOPIC}/records", {"records": [{"key": str(random.random()), "value": "x"}]}))
@@ -62,6 +65,23 @@ class Clients:
             except KafkaException:
                 producer.abort_transaction()
                 raise
+
+        return commit
+
+    def round_trip(self, group, protocol):
+        """Returns a function that writes a record, reads it as a member of a group, and commits its offset."""
+        producer = Producer(self.settings | {"enable.idempotence": True})
+        consumer = Consumer(self.settings | {"group.id": group, "group.protocol": protocol,
+                                             "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+        consumer.subscribe([group])
+
+        def commit():
+            value = random.randbytes(8)
+            producer.produce(group, value, partition=random.randrange(3))
+            producer.flush()
+            while (record := consumer.poll()).error() or record.value() != value:
+                pass
+            consumer.commit(record, asynchronous=False)
 
         return commit
 

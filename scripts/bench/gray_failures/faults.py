@@ -45,6 +45,9 @@ def freeze(has_other_disk):
     def stage(hosts):
         mount = hosts.add_file_system()
         hosts.data[SICK] = hosts.data[SICK] * has_other_disk + [mount / "data"]
+        for name in f"broker-{SICK}.log", f"node-{SICK}.log":
+            (mount / name).touch()
+            (hosts.dir / name).symlink_to(mount / name)
         if has_other_disk:
             # Replicas go to the disk with the most free space.
             hosts.data[SICK][0].mkdir()
@@ -158,6 +161,8 @@ FAULTS = {
     "unreachable": Fault(drop({SICK: f"ip saddr {{ {ip(1)}, {ip(2)} }} {BROKER_PORTS}"}), wait_max=5, runs_on_kafka=True),
     "one-way-link": Fault(drop({1: f"ip saddr {ip(SICK)} {BROKER_PORTS}"}), wait_max=5, runs_on_kafka=True),
     "broken-link": Fault(drop({1: f"ip saddr {ip(2)}", 2: f"ip saddr {ip(1)}"}), wait_max=5, runs_on_kafka=True),
+    "link-to-controller": Fault(drop({2: f"ip saddr {ip(SICK)}", SICK: f"ip saddr {ip(2)}"}), wait_max=5),
+    "cannot-fetch": Fault(drop({host: f"ip saddr {ip(SICK)} {BROKER_PORTS}" for host in (1, 2)}), wait_max=5),
     "slow-names": Fault(slow_names, seconds=12, wait_max=5, demotions_max=0, returns=False, runs_on_kafka=True),
     "second-crash": Fault(second_crash, seconds=12, wait_max=5, stays_slow=True),
     "distant-rack": Fault(distant_rack, demotions_max=0),
