@@ -208,7 +208,6 @@ impl Consensus {
         let (meta, snapshot) =
             SnapshotData::receive(body, self.cluster_id().clone()).await.map_err(RpcRefusal::Snapshot)?;
         bounds::check_position(head.vote.term, meta.last_log_id.map(Into::into))?;
-        let index = meta.last_log_id.map_or(0, |last| last.index);
         let snapshot = openraft::Snapshot { meta, snapshot };
         let answer = self
             .inner
@@ -216,13 +215,6 @@ impl Consensus {
             .install_full_snapshot(head.vote.into(), snapshot)
             .await
             .map_err(|_| RpcRefusal::Stopped)?;
-        self.inner.raft_metrics.snapshots_installed.inc();
-        tracing::info!(
-            event = "raft.snapshot_installed",
-            leader = %header.from.node(),
-            index,
-            "installed a snapshot from the leader"
-        );
         Ok(SnapshotResponse { vote: answer.vote.into() })
     }
 

@@ -332,7 +332,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.store.install_snapshot(record, data, ProjectionImage::of(&applied.state)).await?;
         *saved = applied.last_applied;
         self.log_bytes.store(0, Ordering::Relaxed);
+        self.raft_metrics.snapshots_installed.inc();
         self.applied.replace(applied);
+        let index = meta.last_log_id.map_or(0, |last| last.index);
+        tracing::info!(event = "raft.snapshot_installed", index, "installed a snapshot from the leader");
         Ok(())
     }
 

@@ -23,9 +23,6 @@ async fn node_that_is_far_behind_receives_a_snapshot() {
     quorum.eventually("the log to be purged", purged).await;
     quorum.start(away).await;
     quorum.converged().await;
-    // The counter is updated after the state.
-    let counted = || (quorum.node(away).raft_metrics().snapshots_installed.get() > 0).then_some(());
-    quorum.eventually("the snapshot to be counted", counted).await;
     assert_eq!(quorum.node(away).raft_metrics().snapshots_installed.get(), 1);
     assert_eq!(quorum.node(away).read(metadata_core::State::broker_count), 1000);
     quorum.node(away).read(|state| state.check_invariants()).unwrap();
