@@ -134,7 +134,9 @@ class Dmq(Cluster):
 
     def demotions(self):
         """Returns the log lines of all demotions. No workload has a fault, so each one is wrong."""
-        logs = "".join(log.read_text() for log in self.dir.glob("**/logs/metadata-*.log"))
+        # A recursive search would fail if a broker deleted a partition meanwhile.
+        directories = self.dir / "logs", self.dir / "data/logs"
+        logs = "".join(log.read_text() for it in directories for log in it.glob("metadata-*.log"))
         if not logs:
             raise LookupError(f"{self.dir} has no logs of metadata nodes")
         return [line for line in logs.splitlines() if "broker.demoted" in line]
