@@ -101,13 +101,15 @@ class Clients:
         background(work)
 
     def all_writes(self):
-        java = {}
+        java, by_id = {"sent": [], "began": []}, {}
         for kind, *fields in map(str.split, (self.hosts.dir / "java.log").read_text().splitlines()[:-1] or ["-"]):
-            if kind == "sent":
-                java[fields[0]] = [float(fields[1]), None, int(fields[2]), False]
+            if kind in java:
+                by_id[fields[0]] = [float(fields[1]), None, int(fields[2]), False]
+                java[kind].append(by_id[fields[0]])
             elif kind in ("done", "failed"):
-                java[fields[0]][1::2] = float(fields[1]), kind == "done"
-        return {"Java": list(java.values())} | {name: [list(it) for it in writes] for name, writes in list(self.writes.items())}
+                by_id[fields[0]][1::2] = float(fields[1]), kind == "done"
+        others = {name: [list(it) for it in writes] for name, writes in list(self.writes.items())}
+        return {"Java": java["sent"], "Java transactions": java["began"]} | others
 
     def count_lost(self):
         """Returns the number of records that librdkafka has had acknowledged, but that cannot be read at their offset."""

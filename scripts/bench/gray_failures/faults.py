@@ -25,6 +25,7 @@ class Fault:
     demotions_max: int = 1
     #: Whether the broker must be in sync and lead within 2 minutes after the fault.
     returns: bool = True
+    fences_broker: bool = False
     runs_on_kafka: bool = False
 
 
@@ -157,14 +158,15 @@ FAULTS = {
     "syncs-3s": Fault(delay_syncs(3000), recovers_p90=True),
     "cpu-10ms-of-100": Fault(starve(0.1), recovers_p90=True, runs_on_kafka=True),
     "cpu-100ms-of-1000": Fault(starve(1), recovers_p90=True, runs_on_kafka=True),
+    "cpu-500ms-of-5000": Fault(starve(5), recovers_p90=True),
     "packet-loss": Fault(drop({1: LOSS, 2: LOSS, CLIENTS: LOSS}), recovers_p90=True, runs_on_kafka=True),
     "unreachable": Fault(drop({SICK: f"ip saddr {{ {ip(1)}, {ip(2)} }} {BROKER_PORTS}"}), wait_max=5, runs_on_kafka=True),
     "one-way-link": Fault(drop({1: f"ip saddr {ip(SICK)} {BROKER_PORTS}"}), wait_max=5, runs_on_kafka=True),
     "broken-link": Fault(drop({1: f"ip saddr {ip(2)}", 2: f"ip saddr {ip(1)}"}), wait_max=5, runs_on_kafka=True),
-    "link-to-controller": Fault(drop({2: f"ip saddr {ip(SICK)}", SICK: f"ip saddr {ip(2)}"}), wait_max=5),
+    "link-to-controller": Fault(drop({2: f"ip saddr {ip(SICK)}", SICK: f"ip saddr {ip(2)}"}), wait_max=5, fences_broker=True),
     "cannot-fetch": Fault(drop({host: f"ip saddr {ip(SICK)} {BROKER_PORTS}" for host in (1, 2)}), wait_max=5),
-    "slow-names": Fault(slow_names, seconds=12, wait_max=5, demotions_max=0, returns=False, runs_on_kafka=True),
-    "second-crash": Fault(second_crash, seconds=12, wait_max=5, stays_slow=True),
+    "slow-names": Fault(slow_names, seconds=12, wait_max=5, demotions_max=0, returns=False, fences_broker=True, runs_on_kafka=True),
+    "second-crash": Fault(second_crash, seconds=12, wait_max=5, stays_slow=True, fences_broker=True),
     "distant-rack": Fault(distant_rack, demotions_max=0),
     "rolling-restart": Fault(rolling_restart, seconds=14, demotions_max=0),
     "flapping": Fault(flapping, seconds=1800, demotions_max=6, returns=False),
