@@ -87,9 +87,11 @@ pub struct Completeness {
     /// The records below this offset were on disk at the start, so they can be of any age.
     inherited_end: Offset,
     catch_up: CatchUp,
+    /// The leader epoch in which the log last received records while it was empty.
+    first_copy_epoch: Option<LeaderEpoch>,
 }
 
-/// How far a log with inherited records has caught up with a leader since the start.
+/// How far the log has caught up with a leader since the start, or since it was empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum CatchUp {
     BelowWatermark,
@@ -167,7 +169,7 @@ impl Completeness {
             State::Unsure { was_outside_isr: false, election: None }
         };
         let catch_up = if extent.start < extent.end { CatchUp::BelowWatermark } else { CatchUp::Done };
-        Self { me, state, inherited_end: extent.end, catch_up }
+        Self { me, state, inherited_end: extent.end, catch_up, first_copy_epoch: None }
     }
 
     /// Whether the replica may serve clients and followers if it is elected.
@@ -327,33 +329,37 @@ impl Completeness {
         Some(LogComparison::Complete)
     }
 
-    /// Checks the next records from the leader, whose log is committed at the offsets `committed`.
+    /// Checks the next records from the leader of `epoch`, whose log is committed at `committed`.
     /// Returns `false`, and distrusts the log, if they must not be appended.
     ///
     /// A tombstone stays until all replicas have applied it, but an earlier version of a log has
     /// not. If the leader has compacted the next records, this log may thus keep a deleted key.
+    /// So may a log that was copied in part from another leader, which can have such a version.
     pub fn may_append(
         &mut self,
+        epoch: LeaderEpoch,
         committed: Range<Offset>,
         log: &impl ReplicaLog,
         has_records: bool,
         are_compacted: impl FnOnce() -> bool,
     ) -> bool {
-        // While a leader has more records, only a new log start makes it respond without any.
-        let has_all = !has_records && committed.start <= log.log_start();
-        self.catch_up = self.catch_up.max(match log.log_end() {
-            end if end <= committed.start => CatchUp::Done,
-            end if end < committed.end => CatchUp::BelowWatermark,
-            _ if has_all => CatchUp::Done,
-            _ => CatchUp::BelowEnd,
-        });
-        if self.catch_up != CatchUp::Done && are_compacted() {
+        let (start, end) = (log.log_start(), log.log_end());
+        if end <= committed.start.max(start) {
+            (self.catch_up, self.first_copy_epoch) = (CatchUp::BelowWatermark, Some(epoch));
+        }
+        if self.catch_up != CatchUp::Done && end >= committed.end {
+            // While a leader has more records, only a new log start makes it respond without any.
+            let has_all = !has_records && committed.start <= start;
+            let is_current = has_all || epochs::epoch_before(log, end) == Some(epoch);
+            self.catch_up = if is_current { CatchUp::Done } else { CatchUp::BelowEnd };
+        }
+        if self.catch_up != CatchUp::Done && self.first_copy_epoch != Some(epoch) && are_compacted() {
             self.distrust();
         }
         self.may_follow()
     }
 
-    /// Whether all fetches since the start were too low for a leader to add the replica to the ISR.
+    /// Whether all fetches for this copy were too low for a leader to add the replica to the ISR.
     pub fn has_always_lagged(&self) -> bool {
         self.catch_up == CatchUp::BelowWatermark
     }

@@ -248,17 +248,35 @@ fn the_last_replica_uses_an_inconsistent_log_only_after_an_unclean_election() {
 #[test]
 fn old_records_are_not_combined_with_compacted_ones() {
     let Restarted { completeness, log, .. } = Restarted::after_crash(&[0; 4]);
-    let appends =
-        |start, end, gaps| completeness.clone().may_append(Offset(start)..Offset(end), &log, true, || gaps);
+    let appends = |start, end, gaps| {
+        completeness.clone().may_append(EPOCH, Offset(start)..Offset(end), &log, true, || gaps)
+    };
     assert!(!appends(0, 9, true));
     assert!(appends(0, 9, false) && appends(4, 9, true));
     assert!(!appends(0, 4, true), "the high watermark of a new leader proves nothing");
     let mut caught_up = completeness.clone();
-    assert!(caught_up.may_append(Offset(0)..Offset(4), &log, false, || false));
-    assert!(caught_up.may_append(Offset(0)..Offset(9), &log, true, || true));
+    assert!(caught_up.may_append(EPOCH, Offset(0)..Offset(4), &log, false, || false));
+    assert!(caught_up.may_append(EPOCH, Offset(0)..Offset(9), &log, true, || true));
     let repairs = |start, compacted, gaps| {
         completeness.clone().may_repair(&(Offset(start)..Offset(start + 1)), Offset(compacted), gaps)
     };
     assert!(!repairs(2, 0, true));
     assert!(repairs(2, 0, false) && repairs(2, 3, true) && repairs(4, 0, true));
+}
+
+#[test]
+fn a_first_copy_does_not_continue_with_the_compacted_records_of_another_leader() {
+    let Restarted { mut completeness, log: empty, .. } = Restarted::after_crash(&[]);
+    assert!(completeness.may_append(EPOCH, Offset(0)..Offset(9), &empty, true, || true));
+    let appends = |completeness: &mut Completeness, epoch, end, log: &[i32], gaps| {
+        let log = MemoryLog::with_epochs(log);
+        completeness.may_append(LeaderEpoch(epoch), Offset(0)..Offset(end), &log, true, || gaps)
+    };
+    assert!(appends(&mut completeness, 9, 9, &[0; 4], true));
+    assert!(appends(&mut completeness.clone(), 10, 9, &[0; 4], false));
+    assert!(!appends(&mut completeness.clone(), 10, 9, &[0; 4], true));
+
+    // Under load, a leader never responds without records.
+    assert!(appends(&mut completeness, 9, 5, &[0, 0, 0, 0, 9], true));
+    assert!(appends(&mut completeness, 10, 9, &[0, 0, 0, 0, 9], true));
 }

@@ -133,6 +133,7 @@ impl Partition {
                 };
                 let are_compacted = || Batch::has_gaps(position.fetch_offset, records);
                 if !completeness.may_append(
+                    position.leader_epoch,
                     log_start..high_watermark,
                     &LogView(log),
                     !records.is_empty(),
