@@ -519,7 +519,7 @@ impl GroupPartition {
         let deadline = Instant::now() + OWNER_TIMEOUT;
         let mut failures = 0;
         loop {
-            if !self.partition.services().has_session() && self.partition.is_cut_off() {
+            if self.partition.is_cut_off() {
                 return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             }
             let result = self.services.states.write(request.clone()).await;

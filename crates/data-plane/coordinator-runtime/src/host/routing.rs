@@ -223,8 +223,7 @@ impl<M: StateMachine> Host<M> {
         });
         // Clients wait for a load, which cannot end while this broker is cut off.
         found.ok_or(CoordinatorError::NotCoordinator)?.map_err(|partition| {
-            let is_cut_off = !partition.services().has_session() && partition.is_cut_off();
-            if is_cut_off { CoordinatorError::NotAvailable } else { CoordinatorError::Loading }
+            if partition.is_cut_off() { CoordinatorError::NotAvailable } else { CoordinatorError::Loading }
         })
     }
 }

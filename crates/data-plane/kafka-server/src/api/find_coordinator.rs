@@ -101,8 +101,7 @@ fn find(
 fn is_cut_off(context: &RequestContext, topic: &CoordinatorTopic, key: &str) -> bool {
     let partitions = &context.server.partitions;
     let own = |id: PartitionId| partitions.requested(TopicRef::Name(topic.name()), id.0).ok();
-    !partitions.services().has_session()
-        && topic.partition_of(key).and_then(own).is_some_and(|it| it.is_cut_off())
+    topic.partition_of(key).and_then(own).is_some_and(|it| it.is_cut_off())
 }
 
 fn authorize(mut request: FindCoordinatorRequest, guard: &Guard<'_>) -> Verdict<FindCoordinatorRequest> {

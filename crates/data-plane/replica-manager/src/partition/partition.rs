@@ -445,10 +445,13 @@ impl Partition {
     /// Whether this broker considers itself the leader but may have been replaced, see
     /// [`replica::Leader::is_cut_off`].
     pub fn is_cut_off(&self) -> bool {
+        if self.services.has_session() {
+            return false;
+        }
         let now = self.services.now();
         let mut state = self.lock();
         if let Stage::CheckedOut(checkout) = &state.stage {
-            return checkout.role.is_some_and(|(_, leads)| leads) && !self.services.has_session();
+            return checkout.role.is_some_and(|(_, leads)| leads);
         }
         let Ok(running) = state.running() else { return false };
         let leads = matches!(running.replica, Replica::Leader(_));
