@@ -63,6 +63,7 @@ fn from_producer_error(refused: ProducerError) -> ErrorCode {
         // All clients retry the batch after this code.
         ProducerError::Unverified { .. }
         | ProducerError::TransactionEnding { .. }
+        | ProducerError::MayOvertake { .. }
         | ProducerError::EarlierBatchRefused { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
     }
 }

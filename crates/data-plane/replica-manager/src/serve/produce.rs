@@ -102,6 +102,7 @@ impl Partition {
                 producers.check_user(producer.id, &client.0)?;
             }
             producers.admit(&self.services.producers, log, producer, &client, now.monotonic_ms)?;
+            log.check_first_attempt(producer).map_err(RejectedBatch::from)?;
         }
         let (log, leader) = running.serving_leader(&self.services.session, now)?;
         if epoch.is_some_and(|epoch| epoch != leader.leader_epoch()) {

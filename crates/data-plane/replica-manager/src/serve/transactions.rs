@@ -57,6 +57,10 @@ impl Partition {
         match log.check_transaction(producer, None) {
             Ok(()) => Ok(None),
             Err(ProducerError::Unverified { .. }) => {
+                if version == TransactionVersion::V1 {
+                    log.check_first_attempt(producer)
+                        .map_err(|error| PartitionError::Refused(error.into()))?;
+                }
                 // After a refusal, the unused guard keeps the order of the producer's batches.
                 let guard = log.transaction_guard(producer, version);
                 let client = current_client();
@@ -251,6 +255,27 @@ mod tests {
         let refused = ProducerError::EarlierBatchRefused { id: ProducerId(7), sequence: 1, expected: 0 };
         assert_eq!(begin(1), Err(PartitionError::Refused(refused.into())));
         assert_eq!((begin(0), begin(1)), (Ok(Offset(1)), Ok(Offset(2))));
+    }
+
+    #[test]
+    fn a_batch_does_not_overtake_one_that_waits_at_the_previous_leader() {
+        for is_transactional in [false, true] {
+            let write = |partition: &Arc<Partition>, sequence| {
+                let producer = stamp(0, sequence);
+                if is_transactional {
+                    let guard = partition.transaction_guard(producer, TransactionVersion::V1)?;
+                    return send(partition, producer, guard.as_ref());
+                }
+                let batch = BatchBuilder::default().producer(producer).record(0, None, None).build(Offset(0));
+                partition.produce(batch.unwrap().into(), Acks::All).map(|it| it.appended.base_offset)
+            };
+            let offsets = |sequences: [i32; 5]| {
+                let partition = leader(&SimDisk::new(), &[]);
+                sequences.map(|sequence| write(&partition, sequence).map_or(-1, |offset| offset.0))
+            };
+            assert_eq!(offsets([2, 1, 0, 1, 2]), [-1, -1, 0, 1, 2]);
+            assert_eq!(offsets([5, 6, 5, 6, 7]), [-1, -1, 0, 1, 2], "a forgotten producer continues");
+        }
     }
 
     #[tokio::test]

@@ -103,6 +103,9 @@ pub enum ProducerError {
         /// Sequence number of the earlier batch.
         expected: i32,
     },
+    /// NOT_ENOUGH_REPLICAS (19): see [`Log::check_first_attempt`](crate::Log::check_first_attempt).
+    #[error("producer {id} is unknown here and sent sequence number {sequence}; retry in order")]
+    MayOvertake { id: ProducerId, sequence: i32 },
     /// INVALID_PRODUCER_EPOCH (47): the marker is late. The producer has already begun its next
     /// transaction.
     #[error("the marker for epoch {epoch} of producer {id} belongs to an earlier transaction")]

@@ -103,6 +103,12 @@ impl TransactionGuards {
         }
     }
 
+    /// Whether this batch or an earlier one of the producer was refused.
+    pub(super) fn has_refused(&self, producer: ProducerStamp) -> bool {
+        let entry = self.entries.get(&(producer.id, producer.epoch));
+        entry.is_some_and(|entry| !is_before(producer.base_sequence, entry.first_sequence))
+    }
+
     /// Returns an error if an earlier batch of the producer was refused and must come first.
     pub(super) fn check_turn(&self, producer: ProducerStamp) -> Result<(), ProducerError> {
         let ProducerStamp { id, epoch, base_sequence: sequence } = producer;

@@ -53,6 +53,23 @@ impl Log {
         self.guards.get(producer, TransactionVersion::V1);
     }
 
+    /// Refuses the first attempt of an unknown producer to begin after sequence number 0.
+    ///
+    /// The log may have forgotten the producer. But its first batch may also be waiting at the
+    /// previous leader, and could never follow this one (KAFKA-15591). Clients retry batches in
+    /// their order, so a retry has no unfinished batch before it.
+    pub fn check_first_attempt(&mut self, producer: ProducerStamp) -> Result<(), ProducerError> {
+        let ProducerStamp { id, base_sequence: sequence, .. } = producer;
+        if sequence <= 0
+            || self.derived.producers.knows_sequence(producer)
+            || self.guards.has_refused(producer)
+        {
+            return Ok(());
+        }
+        self.note_refused(producer);
+        Err(ProducerError::MayOvertake { id, sequence })
+    }
+
     /// Checks whether a coordinator can append a transactional batch for this producer now.
     /// Coordinator batches always start at sequence number 0, so sequence numbers are not checked.
     pub fn check_transaction(
