@@ -73,8 +73,9 @@ impl StateMachine for TransactionMachine {
     }
 
     /// A batch that is verified after the end of its transaction would open one that never ends.
+    /// A replaced owner would also refuse a valid change, which is fatal to the producer.
     fn needs_current_state(request: &Request) -> bool {
-        matches!(request, Request::VerifyPartitions(_))
+        !Self::is_read_only(request) && !matches!(request, Request::CompleteMarkers(_))
     }
 
     fn is_read_only(request: &Request) -> bool {

@@ -6,7 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use common::{BrokerId, Offset, PartitionId, TopicName};
 use http_api::reassignments::{ReassignRequest, ReassignmentRequest};
-use kafka_wire::{ErrorCode, messages::OffsetFetchRequest};
+use kafka_wire::{
+    ErrorCode,
+    messages::{EndTxnRequest, FindCoordinatorRequest, OffsetFetchRequest},
+};
 use metadata_client::{HttpClient, HttpOptions, HttpRequest, api};
 use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::{Value, json};
@@ -19,7 +22,7 @@ use crate::support::{
     metadata::{PUSH_MS, create_topic, wait_until_offline},
 };
 
-const TOPICS: [&str; 3] = ["orders", "__consumer_offsets", "__jobs"];
+const TOPICS: [&str; 4] = ["orders", "__consumer_offsets", "__jobs", "__transaction_state"];
 
 async fn move_topic(cluster: &SimCluster, name: &str, replicas: &[i32]) {
     let replicas: Vec<_> = replicas.iter().copied().map(BrokerId).collect();
@@ -64,8 +67,11 @@ async fn advance(broker: &BrokerFixture, end: i64) {
 
 /// Starts broker 101 as the leader of all partitions, and broker 102 as its follower.
 async fn start(cluster: &SimCluster) -> BrokerFixture {
-    let broker = BrokerFixture::start(cluster, &["offsets.topic.num.partitions=1"]).await;
+    let config = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
+    let broker = BrokerFixture::start(cluster, &config).await;
     create_topic(cluster, "orders", 1, &[101]).await;
+    // The search creates the topic of the transactions.
+    broker.call(3, &FindCoordinatorRequest { key: "t".into(), key_type: 1, ..Default::default() }).await;
     sleep_ms(PUSH_MS).await;
     advance(&broker, 1).await;
     cluster.start_brokers(&[102], &[]).await;
@@ -109,6 +115,18 @@ fn a_replaced_coordinator_returns_no_offsets() {
     scenario(async |cluster| {
         let broker = replaced_leader(cluster).await;
         assert_eq!(committed_offset(&broker).await, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    });
+}
+
+/// Partition leaders begin a transaction at the successor, before the producer has found it.
+#[test]
+fn a_replaced_coordinator_sends_no_fatal_error_to_a_producer() {
+    scenario(async |cluster| {
+        let replaced = replaced_leader(cluster).await;
+        let request = EndTxnRequest { transactional_id: "t".into(), committed: true, ..Default::default() };
+        assert_eq!(replaced.call(5, &request).await.error_code, ErrorCode::NOT_COORDINATOR);
+        let current = BrokerFixture::of(cluster, 102).call(5, &request).await;
+        assert_eq!(current.error_code, ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     });
 }
 
