@@ -65,7 +65,7 @@ def measure(system, name, partitions, logs):
             "writes": {client: [(at - began, took or ended + 4 - at, partition, is_done) for at, took, partition, is_done in found
                                 if began - NORMAL_SECONDS <= at < ended] for client, found in writes.items()},
         }
-        for log in hosts.dir.glob("[bn]*.log"):
+        for log in hosts.dir.glob("*.log"):
             shutil.copy(log, f"{logs}-{log.name}")
     return result
 
