@@ -75,4 +75,4 @@ pub use problem::{ErrorCode, Problem, Retry};
 pub use raft::{RaftLogEntry, RaftMember, RaftState, RaftStatus, StorageKind};
 pub use storage::{MetadataPush, PushAck, StorageStatus, UpdateType};
 pub use topics::{AlterTopicRequest, CreateTopicRequest, PartitionLeader, TopicInfo};
-pub use unknown_path::unknown_path_hint;
+pub use unknown_path::{unknown_method_hint, unknown_path_hint};

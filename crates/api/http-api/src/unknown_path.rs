@@ -1,4 +1,4 @@
-//! Hints for requests to paths that a process does not serve.
+//! Hints for requests to paths and methods that a process does not serve.
 
 use crate::{health::ProcessRole, route::Route, routes};
 
@@ -26,6 +26,19 @@ pub fn unknown_path_hint(path: &str, role: ProcessRole) -> String {
     }
 }
 
+/// Describes what to do instead of sending `method` to `path`, which supports only other methods.
+pub fn unknown_method_hint(method: &str, path: &str) -> String {
+    // Records are written to a topic, but read from one of its partitions.
+    let nested = routes::all().filter(|it| it.matches(it.method, path)).find_map(|known| {
+        let (parent, name) = known.path.split_at_checked(known.path.rfind('/')?)?;
+        routes::all().find(|it| it.method == method && it.path.starts_with(parent) && it.path.ends_with(name))
+    });
+    match nested.filter(|it| !it.path.ends_with('}') && !it.matches(method, path)) {
+        Some(route) => format!("use `{method} {}`", route.path),
+        None => "the `Allow` header lists the supported methods".to_owned(),
+    }
+}
+
 /// Returns the segments of a path after those that users commonly omit.
 fn names(path: &str) -> impl Iterator<Item = &str> {
     let segments = path.split('/').filter(|segment| !segment.is_empty());
@@ -35,4 +48,16 @@ fn names(path: &str) -> impl Iterator<Item = &str> {
 /// Returns the first segment after the version of the API, such as `raft`.
 fn area(path: &str) -> Option<&str> {
     path.strip_prefix(PREFIX).unwrap_or(path).split('/').find(|segment| !segment.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unsupported_method_leads_to_the_path_that_supports_it() {
+        let hint = |method| unknown_method_hint(method, "/api/v1/topics/orders/records");
+        assert_eq!(hint("GET"), format!("use `GET {}`", routes::READ_RECORDS.path));
+        assert!(hint("PUT").contains("`Allow`"));
+    }
 }

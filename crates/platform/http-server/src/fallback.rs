@@ -1,7 +1,7 @@
 //! Responses for unknown paths and methods.
 
 use axum::http::{Method, Uri};
-use http_api::{ErrorCode, Problem};
+use http_api::{ErrorCode, Problem, unknown_method_hint};
 
 use super::ProblemResponse;
 
@@ -19,8 +19,8 @@ pub fn path_not_found(uri: &Uri, hint: &str) -> ProblemResponse {
 /// Returns the response for a method that the path does not support. axum adds the `Allow` header.
 pub async fn method_not_allowed(method: Method, uri: Uri) -> ProblemResponse {
     let path = shorten(&uri);
-    let detail =
-        format!("`{path}` does not support {method}; the `Allow` header lists the supported methods");
+    let hint = unknown_method_hint(method.as_str(), uri.path());
+    let detail = format!("`{path}` does not support {method}; {hint}");
     Problem::new(ErrorCode::MethodNotAllowed, detail)
         .with("path", path)
         .with("method", method.as_str())
