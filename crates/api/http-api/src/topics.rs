@@ -15,11 +15,11 @@ pub struct CreateTopicRequest {
     /// Name of the topic: 1 to 249 characters of `a-z A-Z 0-9 . _ -`.
     #[schema(example = "orders")]
     pub topic_name: String,
-    /// Number of partitions. Required unless `assignments` is given. `partitionCount` is an alias.
+    /// Number of partitions. Default: 1. `partitionCount` is an alias.
     #[serde(default, alias = "partitionCount", skip_serializing_if = "Option::is_none")]
     #[schema(example = 3)]
     pub num_partitions: Option<i64>,
-    /// Number of replicas per partition. Required unless `assignments` is given.
+    /// Number of replicas per partition. Default: 3, at most the number of brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = 3)]
     pub replication_factor: Option<i64>,
@@ -29,6 +29,13 @@ pub struct CreateTopicRequest {
     /// Replicas of each partition, preferred leader first. Default: automatic placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignments: Option<Vec<Vec<BrokerId>>>,
+}
+
+impl CreateTopicRequest {
+    /// Returns the default replication factor in a cluster with this number of brokers.
+    pub fn default_replication_factor(brokers: usize) -> i16 {
+        i16::try_from(brokers).unwrap_or(i16::MAX).clamp(1, 3)
+    }
 }
 
 /// `PATCH /api/v1/metadata/topics/{name}`.

@@ -16,7 +16,7 @@ use common::{
 };
 use http_api::{
     AlterTopicRequest, CreateTopicRequest, ErrorCode, PartitionLeader, Problem,
-    query::{DeleteTopicQuery, ReadQuery},
+    query::{Consistency, DeleteTopicQuery, ReadQuery},
     topics::TopicRef,
 };
 use http_server::JsonBody;
@@ -46,12 +46,17 @@ pub(super) async fn create(
     let num_partitions = match request.num_partitions {
         Some(number) => num_partitions(number)?,
         None if assigned => -1,
-        None => return Err(missing("numPartitions")),
+        None => 1,
     };
     let replication_factor = match request.replication_factor {
         Some(number) => api.controller.cap_replication_factor(replication_factor(number)?),
         None if assigned => -1,
-        None => return Err(missing("replicationFactor")),
+        None => {
+            // A new controller may not have applied all registrations yet.
+            api.wait_for_consistency(Consistency::Linearizable).await?;
+            let brokers = api.consensus.read(|state| state.broker_count());
+            api.controller.cap_replication_factor(CreateTopicRequest::default_replication_factor(brokers))
+        }
     };
     let topic_name = topic_name(&request.topic_name)?;
     if topic_name.as_str() == CLUSTER_METADATA_TOPIC {
@@ -232,11 +237,6 @@ pub(super) fn topic_name(name: &str) -> ApiResult<TopicName> {
 /// Checks the name of an existing topic. A topic with an invalid name cannot exist.
 fn existing_name(name: &str) -> ApiResult<TopicName> {
     TopicName::new(name).map_err(|_| unknown_topic(name))
-}
-
-fn missing(field: &str) -> ProblemResponse {
-    let detail = format!("`{field}` is missing; it is required without `assignments`");
-    Problem::new(ErrorCode::InvalidRequest, detail).with("field", field).into()
 }
 
 /// Checks that the number fits the command's integer type. The limits of the cluster are checked

@@ -32,8 +32,6 @@ fn topics() -> Vec<(Method, &'static str, Value, ErrorCode)> {
         (post.clone(), TOPICS, json!("text"), InvalidRequest),
         (post.clone(), TOPICS, Value::Null, InvalidRequest),
         (post.clone(), TOPICS, json!({}), InvalidRequest),
-        (post.clone(), TOPICS, json!({"topicName": "t"}), InvalidRequest),
-        (post.clone(), TOPICS, json!({"topicName": "t", "numPartitions": 1}), InvalidRequest),
         (post.clone(), TOPICS, with("unknown", json!(1)), InvalidRequest),
         (post.clone(), TOPICS, with("numPartitions", json!("3")), InvalidRequest),
         (post.clone(), TOPICS, with("numPartitions", json!(1.5)), InvalidRequest),

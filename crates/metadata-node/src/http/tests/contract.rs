@@ -123,8 +123,10 @@ async fn differences_between_two_moments_have_their_author() {
 }
 
 #[tokio::test]
-async fn topic_can_have_a_partition_count_or_assignments() {
+async fn topic_can_have_defaults_a_partition_count_or_assignments() {
     let node = node_with_brokers().await;
+    let created = node.post(TOPICS, &json!({"topicName": "plain"})).await.expect_status(201);
+    assert_eq!([&created["numPartitions"], &created["replicationFactor"]], [1, 3]);
     let body = json!({"topicName": "a", "partitionCount": 2, "replicationFactor": 1});
     assert_eq!(node.post(TOPICS, &body).await.expect_status(201)["numPartitions"], 2);
     let body = json!({"topicName": "b", "assignments": [[103, 101], [102, 103]]});
