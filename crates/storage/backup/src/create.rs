@@ -7,6 +7,7 @@ use common::{Offset, PartitionId};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::routes::PAUSE_COMPACTION;
 use kafka_client::{Cluster, TopicPartition};
+use metadata_core::Record;
 use object_storage::{ObjectStorage, StorageError};
 use serde_json::{Value, value::RawValue};
 use uuid::Uuid;
@@ -50,7 +51,7 @@ pub struct CreatedBackup {
     pub manifest: Manifest,
     /// The total size of the objects that this backup added.
     pub new_bytes: u64,
-    /// The state of features that a restore would not reproduce exactly.
+    /// The state that a restore would not reproduce exactly, or that is stored without protection.
     pub warnings: Vec<String>,
 }
 
@@ -95,9 +96,18 @@ async fn write(
     let mut attempts = Attempts::default();
     for _ in 0..ATTEMPTS {
         if let Some((cut, topics)) = attempts.copy(features, source, storage, options).await? {
-            let warnings = cut.warnings.clone();
+            let mut warnings = cut.warnings.clone();
+            let has_passwords = cut.metadata.iter().flatten().any(|record| has_password(record));
             let manifest = describe(storage, options, id, cut, topics).await?;
             manifest.store(storage).await?;
+            let has_keys = manifest.keys.as_ref().is_some_and(|keys| keys.count > 0);
+            for (applies, risk) in
+                [(has_passwords, "has no passwords"), (has_keys, "does not encrypt the key-value store")]
+            {
+                if applies && options.key.is_none() {
+                    warnings.push(format!("without --key-file, the backup {risk}"));
+                }
+            }
             return Ok(CreatedBackup { manifest, new_bytes: attempts.new_bytes, warnings });
         }
     }
@@ -108,6 +118,10 @@ async fn write(
          backup",
         topics.join(", ")
     )))
+}
+
+fn has_password(record: &RawValue) -> bool {
+    matches!(serde_json::from_str(record.get()), Ok(Record::User { user, .. }) if !user.credentials.is_empty())
 }
 
 /// The results of earlier attempts to copy all topics.

@@ -179,6 +179,21 @@ async fn a_restore_into_the_original_cluster_revives_only_what_is_named() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_without_a_key_names_what_it_omits_or_exposes() {
+    let (mut source, mut target) = (start(&[]).await, start(&[]).await);
+    let shell = Shell::new(&mut source);
+    let url = shell.directory().join("all").display().to_string();
+    let create = async || run(&shell, &["backup", "create", &url]).await.stderr;
+    assert!(!create().await.contains("--key-file"));
+    command(&shell, "user add alice").await;
+    command(&shell, "kv put token 1").await;
+    let warnings = create().await;
+    assert!(warnings.contains("no passwords") && warnings.contains("key-value store"), "{warnings}");
+    let restored = run(&Shell::new(&mut target), &["backup", "restore", &url]).await.stderr;
+    assert_eq!(restored.matches("no password for user `alice`").count(), 1, "{restored}");
+}
+
 async fn restore_letters_beside_an_unrelated_topic(letters: &str) {
     let mut cluster = start(&[]).await;
     let shell = Shell::new(&mut cluster);

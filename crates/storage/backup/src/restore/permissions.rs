@@ -87,12 +87,11 @@ fn ordered_changes(
                     skipped.push(format!("user `{name}` exists and keeps its passwords and API tokens"));
                     continue;
                 }
-                for credential in &user.credentials {
-                    if credential.secret == ScramKeys::default() {
-                        skipped.push(format!("the backup has no password for user `{name}`"));
-                    } else {
-                        users.push(PermissionChange::Password(name.to_owned(), credential.clone()));
-                    }
+                let (removed, complete): (Vec<_>, Vec<_>) =
+                    user.credentials.iter().cloned().partition(|it| it.secret == ScramKeys::default());
+                users.extend(complete.into_iter().map(|it| PermissionChange::Password(name.to_owned(), it)));
+                if !removed.is_empty() {
+                    skipped.push(format!("the backup has no password for user `{name}`"));
                 }
                 if !user.tokens.is_empty() {
                     skipped.push(format!("user `{name}` needs new API tokens"));
