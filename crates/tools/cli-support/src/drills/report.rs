@@ -40,6 +40,12 @@ impl Render for Report {
             self.writes.unknown
         )?;
         render_records(&self.records, out)?;
+        if self.writes.unknown > 0 || self.records.iter().any(|it| it.verdict.unknown > 0) {
+            writeln!(
+                out,
+                "unknown: the client got no result during a fault, so the write may or may not exist"
+            )?;
+        }
         for (name, value) in &self.figures {
             writeln!(out, "{name}: {value}")?;
         }
@@ -112,4 +118,34 @@ fn render_records(records: &[RecordsReport], out: &mut dyn Write) -> io::Result<
         }
     }
     writeln!(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_results_are_explained() {
+        let mut report = Report {
+            drill: String::new(),
+            cluster: String::new(),
+            times: 1,
+            verdict: Verdict::Pass,
+            timings: [].into(),
+            writes: Default::default(),
+            violations: Default::default(),
+            records: Vec::new(),
+            failover: None,
+            figures: [].into(),
+            checks: [].into(),
+            record_histories: Vec::new(),
+            error: None,
+        };
+        for unknown in [0, 20] {
+            report.writes.unknown = unknown;
+            let mut out = Vec::new();
+            report.render(&mut out).unwrap();
+            assert_eq!(String::from_utf8(out).unwrap().contains("no result during a fault"), unknown > 0);
+        }
+    }
 }
