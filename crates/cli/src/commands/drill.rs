@@ -6,8 +6,10 @@ use cli_support::{
     connection::ConnectionArgs,
     drills::{DrillList, RunArgs, name_parser},
     exit::Failure,
+    output::notify,
 };
 use drill::Drill;
+use launcher::up::databases::with_temporary_databases;
 
 /// Lists or runs drills.
 #[derive(Debug, Subcommand)]
@@ -20,6 +22,9 @@ pub(crate) enum DrillCommand {
         /// Name of the drill, see `dmq drill list`
         #[arg(value_parser = name_parser(&drill::catalogue()))]
         drill: String,
+        /// Use this Postgres server for the temporary cluster; its databases are dropped at the end
+        #[arg(long, value_name = "URL", requires = "ephemeral", conflicts_with = "databases")]
+        postgres: Option<String>,
         #[command(flatten)]
         args: RunArgs,
     },
@@ -29,9 +34,13 @@ impl DrillCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
             Self::List => connection.output.emit(&DrillList::new(&drill::catalogue())),
-            Self::Run { drill, args } => {
+            Self::Run { drill, postgres, args } => {
                 let drill = Drill::find(drill::catalogue(), &drill)?;
-                args.run(&drill, &std::env::current_exe()?, connection).await
+                let program = std::env::current_exe()?;
+                let Some(url) = postgres else { return args.run(&drill, &program, connection).await };
+                let nodes = args.nodes();
+                let run = async |urls| args.with_databases(urls).run(&drill, &program, connection).await;
+                Box::pin(with_temporary_databases(&url, nodes, notify, run)).await
             }
         }
     }

@@ -77,7 +77,7 @@ async fn assert_passes(drill: &'static str, times: usize, args: &[&str], storage
         command.args(["drill", "run", drill, "--ephemeral", "--times", &times.to_string(), "-o", "json"]);
         command.args(["--pause-ms", &WRITE_PAUSE_MS.to_string()]).args(args);
         if storage == Storage::Postgres {
-            command.args(["--databases", &postgres_urls(3).join(",")]);
+            command.args(["--postgres", &PostgresServer::shared().tcp_url("postgres")]);
         }
         command.stdin(Stdio::null()).output().unwrap()
     });

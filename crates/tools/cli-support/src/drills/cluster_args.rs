@@ -36,7 +36,7 @@ pub struct TemporaryClusterArgs {
     pub ephemeral: bool,
     /// Number of metadata nodes in the temporary cluster
     #[arg(long, default_value_t = 3, requires = "ephemeral", value_parser = clap::value_parser!(u64).range(1..=7))]
-    nodes: u64,
+    pub(super) nodes: u64,
     /// Number of brokers in the temporary cluster
     #[arg(long, default_value_t = 3, requires = "ephemeral", value_parser = clap::value_parser!(u64).range(0..=50))]
     brokers: u64,
@@ -48,7 +48,7 @@ pub struct TemporaryClusterArgs {
         requires = "ephemeral",
         hide_env_values = true
     )]
-    databases: Vec<String>,
+    pub(super) databases: Vec<String>,
     /// Election timeouts of the temporary cluster, as `raft.profile` in services.json. Use `remote`
     /// on a slow or busy machine
     #[arg(long, value_name = "NAME", default_value = "local", requires = "ephemeral", value_parser = profile_parser())]

@@ -43,6 +43,18 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
+    /// The number of metadata nodes in a temporary cluster.
+    pub fn nodes(&self) -> u16 {
+        u16::try_from(self.cluster.temporary.nodes).unwrap_or_default()
+    }
+
+    /// Makes a temporary cluster use these Postgres databases, one for each metadata node.
+    #[must_use]
+    pub fn with_databases(mut self, urls: Vec<String>) -> Self {
+        self.cluster.temporary.databases = urls;
+        self
+    }
+
     /// Runs the drill and prints its report. A temporary cluster runs `program`.
     pub async fn run(
         self,

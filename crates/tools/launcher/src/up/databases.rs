@@ -1,9 +1,13 @@
-//! Creates a database for each metadata node on one Postgres server, for `dmq up --postgres`.
+//! Creates a database for each metadata node on one Postgres server, for `--postgres`.
 
+use cli_support::exit::Failure;
 use common::NodeId;
 use metadata_node::store::{PostgresServer, PostgresServerError};
+use operations::Notify;
 use settings::services_json::{ClusterConfig, redact_url};
 use thiserror::Error;
+
+use super::plan::failure_of;
 
 /// Postgres's limit for names, in bytes.
 const NAME_BYTES_MAX: usize = 63;
@@ -75,6 +79,23 @@ impl Databases {
     pub(super) fn names(&self) -> Vec<&str> {
         self.databases.iter().map(|(_, name, _)| name.as_str()).collect()
     }
+}
+
+/// Creates a database for each of `nodes` on the server at `url`, passes their URLs to `run`, and
+/// drops them afterwards.
+pub async fn with_temporary_databases(
+    url: &str,
+    nodes: u16,
+    notify: Notify,
+    run: impl AsyncFnOnce(Vec<String>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let databases = Databases::new(url, &ClusterConfig::local(nodes, 0), true).map_err(failure_of)?;
+    databases.create_missing().await.map_err(failure_of)?;
+    let result = run(databases.databases.iter().map(|(.., url)| url.clone()).collect()).await;
+    if let Err(error) = databases.drop_all().await {
+        notify(&format!("dmq: {error}"));
+    }
+    result
 }
 
 /// Converts a cluster id to an SQL identifier that needs no quotes.

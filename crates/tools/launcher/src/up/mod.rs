@@ -13,13 +13,13 @@
 //! | [`built_in`] | the built-in cluster, and the processes of earlier runs |
 //! | `earlier_options` | keeps `--secure` and demands `--postgres` in later runs |
 //! | [`plan`] | configuration, directories and ports of the cluster |
-//! | `databases` | a Postgres database for each metadata node |
+//! | [`databases`] | a Postgres database for each metadata node |
 //! | [`up_cluster`] | how other commands find the running cluster |
 
 pub mod built_in;
 pub mod console;
 pub mod data_removal;
-mod databases;
+pub mod databases;
 pub mod detach;
 mod earlier_options;
 pub mod options;

@@ -344,7 +344,7 @@ fn resolve_paths(base: &Path, config: &mut ClusterConfig) {
     }
 }
 
-fn failure_of(error: DatabasesError) -> Failure {
+pub(super) fn failure_of(error: DatabasesError) -> Failure {
     match error {
         DatabasesError::Url(_) => Failure::usage(error),
         DatabasesError::Server(_) => Failure::failed(error),
