@@ -2,8 +2,9 @@
 //! so `kafka-acls.sh` can show and change them too.
 
 use std::{
+    collections::BTreeSet,
     io::{self, Write},
-    net::IpAddr,
+    net::{IpAddr, Ipv4Addr},
 };
 
 use access::{
@@ -205,7 +206,7 @@ impl RuleArgs {
         if self.remove {
             return self.check_removal(&rules, &changed);
         }
-        warn_about_unknown_user(&client, &self.user).await;
+        warn_about_ineffective_rules(&client, &rules).await;
         if let Some(advice) = self.group_advice(permission) {
             say!("{advice}");
         }
@@ -279,8 +280,9 @@ impl AclCommand {
                 watch.emit(connection.output, fetch).await
             }
             Self::Add(args) => {
-                connection.output.emit(&AclTable(alter(&client, &args.rules()?, false).await?))?;
-                warn_about_unknown_user(&client, &args.user).await;
+                let rules = args.rules()?;
+                connection.output.emit(&AclTable(alter(&client, &rules, false).await?))?;
+                warn_about_ineffective_rules(&client, &rules).await;
                 Ok(())
             }
             Self::Remove(args) => {
@@ -307,19 +309,42 @@ impl AclCommand {
     }
 }
 
-/// Warns about a name that is probably misspelled. Users with a certificate or an OIDC token can be
-/// valid without appearing in the user list.
-async fn warn_about_unknown_user(client: &MetadataClient, user: &str) {
-    let Ok(AclPrincipal::User(name)) = parse_principal(user) else { return };
-    // The warning is optional, so a failed lookup does not fail the command.
+/// Warns about new rules of one user if the name is probably misspelled, or a DENY overrides them.
+async fn warn_about_ineffective_rules(client: &MetadataClient, rules: &[AclBinding]) {
+    let Some(AclPrincipal::User(user)) = rules.first().map(|rule| &rule.principal) else { return };
+    // The warnings are optional, so a failed lookup does not fail the command.
     let Ok(users) = client.call(&api::users()).await else { return };
-    if name != PrincipalName::anonymous() && users.iter().all(|known| known.name != name) {
+    if *user != PrincipalName::anonymous() && users.iter().all(|known| known.name != *user) {
         say!(
-            "User {user} has no password yet. Unless the user logs in with a certificate or an OIDC token, \
+            "User {} has no password yet. Unless the user logs in with a certificate or an OIDC token, \
              create one with `dmq user add {}`.",
-            shell_word(user)
+            user.user(),
+            shell_word(user.user())
         );
     }
+    let denials = AclFilter { permission: Some(Permission::Deny), ..AclFilter::default() };
+    let Ok(mut acls) = client.call(&api::acls(&denials)).await else { return };
+    acls.acls.extend_from_slice(rules);
+    let warnings = rules.iter().filter(|rule| rule.permission == Permission::Allow).filter_map(|rule| {
+        let address = rule.host.split('/').next().and_then(|address| address.parse().ok());
+        let question = AccessQuestion {
+            user: user.clone(),
+            operation: rule.operation,
+            resource_type: rule.resource_type,
+            name: rule.pattern(),
+            host: address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
+        };
+        let answer = acls.answer(&users, &question);
+        Some(format!("warning: {}\n     {}", answer.reason, explain_deny_rule(&answer)?))
+    });
+    BTreeSet::from_iter(warnings).iter().for_each(|warning| say!("{warning}"));
+}
+
+/// Returns how to remove the DENY that decides, if there is one.
+fn explain_deny_rule(answer: &AccessAnswer) -> Option<String> {
+    let acl = answer.acl.as_ref().filter(|acl| acl.permission == Permission::Deny)?;
+    let removal = Grant::of(acl).map(|grant| format!("; remove it with `{}`", grant.command(true)));
+    Some(format!("denied by a DENY rule, which overrides each ALLOW{}", removal.unwrap_or_default()))
 }
 
 /// Parses `describe-configs` as [`Operation::DescribeConfigs`].
@@ -362,7 +387,8 @@ impl Render for AclTable {
 
 impl Render<Dmq> for AccessAnswer {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "{}: {}", if self.allowed { "yes" } else { "no" }, self.reason)
+        writeln!(out, "{}: {}", if self.allowed { "yes" } else { "no" }, self.reason)?;
+        explain_deny_rule(self).map_or(Ok(()), |advice| writeln!(out, "{advice}"))
     }
 }
 

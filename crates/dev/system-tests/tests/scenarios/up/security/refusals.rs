@@ -58,4 +58,16 @@ pub(super) async fn name_the_missing_permission(cluster: &SecureCluster) {
     }
     cluster.admin(&["allow", "dave", "consume", "invoices", "--group", "g1"]).await;
     expect(cluster, "dave/password", REFUSED[2].0, 0, "paid").await;
+
+    cluster.admin(&["deny", "dave", "consume", "inv*"]).await;
+    let removal = "remove it with `dmq acl remove dave Read --topic 'inv*' --deny`";
+    for args in [&["allow", "dave", "consume", "invoices"][..], &["acl", "why", "dave", "read", "invoices"]] {
+        wait_for(removal, DEADLINE, async || {
+            let output = cluster.run(testkit::dmq(), args, "").await;
+            let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), stderr(&output));
+            if text.contains(removal) { Ok(()) } else { Err(text) }
+        })
+        .await
+        .unwrap();
+    }
 }
