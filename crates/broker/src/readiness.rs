@@ -19,7 +19,7 @@ use queues::JobQueues;
 use replica_manager::{
     Partition, Partitions,
     directories::{DirectoryStatus, LogDir},
-    disk_space::check_disks,
+    disk_space::{check_disks, check_forecast},
 };
 use rest_gateway::Context;
 use runtime::clock;
@@ -54,6 +54,7 @@ pub(crate) async fn run_checks(context: &Context) -> Vec<Check> {
         shutdown(&link),
     ];
     checks.extend(demotion(context));
+    checks.extend(check_forecast(&context.partitions));
     checks.extend(failed_data_dirs(&context.partitions));
     checks.extend(unsure_leaders(&context.partitions));
     checks.extend(paused_cleanup(&context.partitions));

@@ -1,14 +1,17 @@
 //! The disks of a broker: their free space, and whether they have failed.
 
-use http_api::Check;
+use http_api::{Check, storage::DiskForecast};
 
-use crate::text::size;
+use crate::text::{duration, size};
 
 /// Name of the free space readiness check.
 pub const CHECK: &str = "disk";
 
 /// Name of the readiness check that reports a failed data directory.
 pub const FAILED_CHECK: &str = "data-directory";
+
+/// Name of the readiness check that exists while a disk is about to fill.
+pub const FORECAST_CHECK: &str = "disk-forecast";
 
 /// The remedy for a full disk.
 pub const REMEDY: &str = "lower a topic's retention, trim or delete a topic, or enlarge the disk";
@@ -55,6 +58,18 @@ pub fn check(unit: SpaceUnit, free: u64, total: u64, shortage: Option<Shortage>)
 pub fn failed_check(path: &str, error: &str) -> Check {
     let detail = format!("data directory {path} has failed: {error}");
     Check { name: FAILED_CHECK.to_owned(), ok: true, detail, degraded: true }
+}
+
+/// Returns the readiness check for the disk of the data directory `path`, which is about to fill.
+pub fn forecast_check(path: &str, forecast: DiskForecast) -> Check {
+    let detail = format!(
+        "the disk of {path} will be full in about {}: {} are free, and it has lost {}/s for {}",
+        duration(forecast.full_in_ms),
+        size(forecast.free_bytes),
+        size(forecast.bytes_per_second),
+        duration(forecast.observed_ms),
+    );
+    Check { name: FORECAST_CHECK.to_owned(), ok: true, detail, degraded: true }
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! The brokers' part of the control plane: notifications from the controller, and the state of a
 //! broker.
 
+use std::collections::BTreeMap;
+
 use common::{
     BrokerEpoch, BrokerId, BrokerStatus, DirectoryId, IncarnationId, LeaderEpoch, MetadataVersion, NodeId,
     PartitionId, QuorumId, Term, TopicId, TopicName,
@@ -162,6 +164,49 @@ pub struct TierStatus {
     pub copied_bytes: u64,
     /// Total size of the segments that have not been copied yet, in bytes.
     pub waiting_bytes: u64,
+}
+
+/// `GET /api/v1/storage/disks`: a data directory and its disk.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DiskStatus {
+    /// Path of the data directory.
+    pub path: String,
+    /// Identifies the disk among those of this broker. Directories can share one.
+    pub device: Option<u64>,
+    /// Why the directory is not available.
+    pub error: Option<String>,
+    /// Size of the disk in bytes.
+    pub total_bytes: Option<u64>,
+    /// Free space of the disk in bytes.
+    pub free_bytes: Option<u64>,
+    /// Bytes per second that the disk has lost in the last minute. Negative if it has gained space.
+    pub growth: Option<i64>,
+    /// Set while the disk is about to fill.
+    pub forecast: Option<DiskForecast>,
+    /// Size of the replicas in the directory in bytes, by topic.
+    pub topics: BTreeMap<String, u64>,
+}
+
+impl DiskStatus {
+    /// Returns the size of all replicas in the directory in bytes.
+    pub fn data_bytes(&self) -> u64 {
+        self.topics.values().copied().fold(0, u64::saturating_add)
+    }
+}
+
+/// When a disk will be full, if it keeps losing space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DiskForecast {
+    /// Time until the broker refuses producers, in milliseconds.
+    pub full_in_ms: u64,
+    /// The average loss during `observedMs`.
+    pub bytes_per_second: u64,
+    /// The period that the forecast is based on, in milliseconds.
+    pub observed_ms: u64,
+    /// Free space of the disk in bytes.
+    pub free_bytes: u64,
 }
 
 /// `GET /api/v1/storage/logs`: the information that a broker provides for metadata recovery.

@@ -33,6 +33,7 @@ pub fn router(context: Arc<Context>, push: Endpoint<Arc<Context>>, livez: Endpoi
         endpoint(&routes::APPEND_AUDIT, audit::append),
         endpoint(&routes::STORAGE_STATUS, status::status),
         endpoint(&routes::STARTUP_SETTINGS, status::startup_settings),
+        endpoint(&routes::LIST_DISKS, status::disks),
         endpoint(&routes::LIST_HOLDS, holds::report),
         endpoint(&routes::LIST_CONNECTIONS, connections::list),
         endpoint(&routes::STORED_LOGS, recovery::logs),

@@ -1,5 +1,5 @@
 //! `GET /api/v1/storage/status`: the state of this broker and its replicas. `/settings`: its start
-//! options.
+//! options. `/disks`: its data directories.
 
 use std::sync::Arc;
 
@@ -8,10 +8,12 @@ use common::{BrokerId, Partition, Topic};
 use http_api::{
     StorageStatus,
     broker_configs::StartupSettings,
-    storage::{FollowedController, HeartbeatStatus, ReplicaRole, ReplicaStatus, StatusQuery, TierStatus},
+    storage::{
+        DiskStatus, FollowedController, HeartbeatStatus, ReplicaRole, ReplicaStatus, StatusQuery, TierStatus,
+    },
 };
 use http_server::QueryParams;
-use replica_manager::{Partitions, TierSize};
+use replica_manager::{Partitions, TierSize, disk_space::describe_disks};
 use runtime::{blocking, clock};
 
 use super::context::Context;
@@ -54,6 +56,11 @@ pub(super) async fn status(
         },
         partitions,
     })
+}
+
+/// Handles `LIST_DISKS`.
+pub(super) async fn disks(State(context): State<Arc<Context>>) -> Json<Vec<DiskStatus>> {
+    Json(describe_disks(&context.partitions).await)
 }
 
 /// Handles `STARTUP_SETTINGS`.

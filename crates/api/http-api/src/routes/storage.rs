@@ -10,7 +10,7 @@ use crate::{
     rights::Right,
     route::{Audit, Cost, JSON, Param, Response, Route, Server, Shape},
     route_table,
-    storage::{StatusQuery, StoredLogList},
+    storage::{DiskStatus, StatusQuery, StoredLogList},
 };
 
 route_table! {
@@ -53,6 +53,12 @@ pub static STORAGE_STATUS: Route =
         .operation("storage", "storageStatus")
         .params(&[Param::of::<StatusQuery>()])
         .responses(&[Response::json::<StorageStatus>(200).about("The state of this broker")]);
+
+/// List the data directories of this broker, with their free space and the size of each topic
+pub static LIST_DISKS: Route =
+    Route::get("/api/v1/storage/disks", Right::Cluster(Describe), Cost::LISTING, Audit::Read)
+        .operation("storage", "listDisks")
+        .responses(&[Response::list::<DiskStatus>(200).about("The data directories")]);
 
 /// Get the settings that this broker was started with
 pub static STARTUP_SETTINGS: Route =

@@ -3,7 +3,7 @@
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Arc, OnceLock,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 
 use super::{
     rules::{ReserveAccess, SpaceLevel, SpaceVerdict},
+    trend::SpaceTrend,
     withdrawals::Withdrawals,
 };
 
@@ -67,6 +68,7 @@ pub(super) struct DiskBudget {
     pub(super) data_dir: PathBuf,
     /// Notified when half of an allowance is used, so that appends rarely exhaust it.
     pub(super) sample_needed: Notify,
+    pub(super) trend: Mutex<SpaceTrend>,
     /// All admitted bytes. It is never reset, so that appends during a sample still count.
     admitted: AtomicU64,
     /// The following three are values of `admitted`.

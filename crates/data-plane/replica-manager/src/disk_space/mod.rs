@@ -9,6 +9,7 @@
 //! | `admission` | admits or refuses appends, without I/O |
 //! | `withdrawals`, `handover` | take full replicas out of the ISR |
 //! | `ballast` | holds space for the case that another program fills the disk |
+//! | `trend` | forecasts when a disk will be full |
 //! | `health` | reports the space to operators |
 
 pub(crate) mod admission;
@@ -21,10 +22,11 @@ mod rules;
 mod sample;
 #[cfg(test)]
 mod tests;
+mod trend;
 mod withdrawals;
 
 pub use admission::accepts_producers;
-pub use health::{check_disks, total_space};
+pub use health::{check_disks, check_forecast, describe_disks, total_space};
 pub(crate) use monitor::confirm_shortage;
 pub use monitor::{release_ballast_if_needed, start};
 pub use rules::MIN_FREE_BYTES_DEFAULT;

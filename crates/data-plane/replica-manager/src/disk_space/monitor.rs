@@ -2,14 +2,14 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use runtime::{StopSignal, TaskKind, Tasks, blocking};
+use runtime::{StopSignal, TaskKind, Tasks, blocking, clock::MonotonicClock, lock::abort_if_poisoned};
 use tokio::time::timeout;
 
 use super::{
     ballast,
     disks::DiskBudget,
     handover,
-    rules::{SpaceLevel, SpaceVerdict},
+    rules::{SpaceLevel, SpaceVerdict, Supply},
     sample::DiskSpace,
 };
 use crate::{Partitions, Services};
@@ -31,7 +31,8 @@ pub async fn start(tasks: &Tasks, partitions: &Partitions) {
     let new = partitions.log_dirs().available().into_iter().map(DiskBudget::new).map(Arc::new);
     for disk in services.disks.all.get_or_init(|| new.collect()) {
         let disk = Arc::clone(disk);
-        let monitor = SpaceMonitor { disk, min_free_bytes, is_full: false, has_ballast: false };
+        let clock = MonotonicClock::start();
+        let monitor = SpaceMonitor { disk, clock, min_free_bytes, is_full: false, has_ballast: false };
         let monitor = blocking::run(move || monitor.sample()).await;
         tasks.spawn(TaskKind::Background, "disk-space.monitor", move |stop| monitor.run(stop));
     }
@@ -72,6 +73,7 @@ fn read_verdict(data_dir: &Path, min_free_bytes: u64) -> SpaceVerdict {
 
 struct SpaceMonitor {
     disk: Arc<DiskBudget>,
+    clock: MonotonicClock,
     min_free_bytes: u64,
     is_full: bool,
     has_ballast: bool,
@@ -88,6 +90,11 @@ impl SpaceMonitor {
     fn sample(mut self) -> Self {
         let data_dir = &self.disk.data_dir;
         let verdict = self.disk.update(|| read_verdict(data_dir, self.min_free_bytes));
+        let Supply { free, reserve, .. } = verdict.bytes;
+        // The maximum stands for an unknown space.
+        if free < u64::MAX {
+            abort_if_poisoned(self.disk.trend.lock()).record(self.clock.now_ms(), free, reserve);
+        }
         if verdict.releases_ballast() {
             release_ballast(data_dir);
             self.has_ballast = false;
