@@ -144,6 +144,7 @@ impl Broker {
             context,
             push_route(link.clone()),
             http_server::livez_endpoint(tasks, livez),
+            tasks,
         );
         rest.serve(tasks, listener, routes, settings.known_hosts.clone());
         data_plane.serve(tasks);

@@ -1,4 +1,4 @@
-//! `GET /api/v1/logs`: the recent log lines of a process.
+//! `GET /api/v1/logs`: the recent log lines of a process. `/api/v1/log-level`: its log level.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,9 @@ use utoipa::{IntoParams, ToSchema};
 
 /// The maximum number of lines in a response.
 pub const LOGS_LIMIT_MAX: u32 = 10_000;
+
+/// The longest time for which a log level can be set, in milliseconds.
+pub const LOG_LEVEL_MS_MAX: u64 = 3_600_000;
 
 /// The level of a log line, ordered from most to least severe.
 #[derive(
@@ -89,4 +92,28 @@ impl LogsQuery {
             && self.from.is_none_or(|from| line.time >= from)
             && self.to.is_none_or(|to| line.time < to)
     }
+}
+
+/// `PUT /api/v1/log-level`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SetLogLevelRequest {
+    /// The level of all loggers that do not have their own.
+    pub level: LogLevel,
+    /// Time after which the previous level returns, in milliseconds. Maximum: one hour.
+    #[schema(example = 300_000)]
+    pub duration_ms: u64,
+}
+
+/// The log level of a process.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LogLevelStatus {
+    /// The current levels, in the form of `--log-level`.
+    #[schema(example = "debug")]
+    pub filter: String,
+    /// The level that replaces a temporary one.
+    pub reverts_to: Option<String>,
+    /// Time until then, in milliseconds.
+    pub reverts_in_ms: Option<u64>,
 }

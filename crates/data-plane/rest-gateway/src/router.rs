@@ -14,6 +14,7 @@ use http_server::{
     Endpoint, LongReads, ProblemResponse, assert_complete, authorize, endpoint, has_large_body, is_long_read,
     limit_reads, method_not_allowed, only_if, openapi_endpoint, path_not_found, reserve_json_bodies,
 };
+use runtime::Tasks;
 
 use super::{
     audit, compaction_pause, connections, context::Context, groups, health, holds, jobs, kv, logs,
@@ -25,7 +26,12 @@ use super::{
 ///
 /// Inline, so that the cold caller compiles the handlers that are listed here.
 #[inline]
-pub fn router(context: Arc<Context>, push: Endpoint<Arc<Context>>, livez: Endpoint<()>) -> Router {
+pub fn router(
+    context: Arc<Context>,
+    push: Endpoint<Arc<Context>>,
+    livez: Endpoint<()>,
+    tasks: &Tasks,
+) -> Router {
     let mut endpoints = vec![
         push,
         livez.with_state(()),
@@ -45,6 +51,7 @@ pub fn router(context: Arc<Context>, push: Endpoint<Arc<Context>>, livez: Endpoi
         endpoint(&routes::HOLD_MARKERS, marker_hold::post),
         endpoint(&routes::PAUSE_COMPACTION, compaction_pause::post),
     ];
+    endpoints.extend(http_server::log_level_endpoints(tasks));
     endpoints.extend(records::cold_routes());
     endpoints.extend(groups::cold_routes());
     endpoints.extend(jobs::cold_routes());

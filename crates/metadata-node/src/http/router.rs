@@ -39,7 +39,8 @@ use super::{
 use crate::metrics::{Metrics, RouteMetrics};
 
 /// Creates the router of a metadata node, without `/livez`, which the runtime serves.
-pub(crate) fn router(api: Arc<Api>, cold_routes: ColdRoutes) -> Router {
+pub(crate) fn router(api: Arc<Api>, mut cold_routes: ColdRoutes) -> Router {
+    cold_routes.operations.extend(http_server::log_level_endpoints(&api.tasks));
     let cluster_id = api.consensus.read(|state| state.cluster_id().clone());
     let endpoints = endpoints(cold_routes, &api.metrics, cluster_id);
     let mut between_nodes = raft_rpc::endpoints(&api.consensus, api.pools.raft_bodies.clone());

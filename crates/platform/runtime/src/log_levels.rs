@@ -1,4 +1,4 @@
-//! Changes the log levels of a running process. A change lasts until the process ends.
+//! Changes the log levels of a running process, until it ends or for a limited time.
 //!
 //! A logger is [`ROOT`], a crate that logs, or a module of such a crate, as in `kafka_server::api`.
 //! A logger without its own level inherits one from its parent.
@@ -6,13 +6,18 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Mutex, OnceLock, PoisonError},
+    time::Duration,
 };
 
 use common::CollectTree;
+use http_api::logs::{LogLevel, LogLevelStatus};
 use thiserror::Error;
+use tokio::time::{Instant, sleep};
 use tracing::Level;
 pub use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::{Registry, filter::Targets, reload};
+
+use crate::{TaskKind, Tasks, clock};
 
 /// The logger whose level all others inherit.
 pub const ROOT: &str = "root";
@@ -56,6 +61,9 @@ const LOGGERS_MAX: usize = 200;
 
 const NAME_BYTES_MAX: usize = 200;
 
+/// How often the end of a temporary level is checked. Another request can move it.
+const REVERT_INTERVAL: Duration = Duration::from_millis(200);
+
 static PROCESS_LEVELS: OnceLock<LogLevels> = OnceLock::new();
 
 /// The reason why log levels were not changed.
@@ -79,13 +87,22 @@ pub struct LogLevels {
     /// The levels that were set, without the defaults for libraries.
     requested: Mutex<Targets>,
     filter: reload::Handle<Targets, Registry>,
+    /// Exactly one task waits while this is set. Lock it before `requested`.
+    revert: Mutex<Option<Revert>>,
+}
+
+/// The end of a temporary level of the root.
+#[derive(Debug)]
+struct Revert {
+    to: LevelFilter,
+    at: Instant,
 }
 
 impl LogLevels {
     /// Returns the levels, and the layer that applies them.
     pub(crate) fn new(requested: Targets) -> (Self, reload::Layer<Targets, Registry>) {
         let (layer, filter) = reload::Layer::new(quiet_libraries(&requested));
-        (Self { requested: Mutex::new(requested), filter }, layer)
+        (Self { requested: Mutex::new(requested), filter, revert: Mutex::default() }, layer)
     }
 
     /// Makes these the levels that [`of_process`](Self::of_process) returns.
@@ -112,6 +129,56 @@ impl LogLevels {
         names.into_iter().map(|name| (name.to_owned(), level_of(name))).chain([root]).collect_tree()
     }
 
+    /// Returns the current levels, and when a temporary one ends.
+    pub fn status(&self) -> LogLevelStatus {
+        let revert = self.revert.lock().unwrap_or_else(PoisonError::into_inner);
+        LogLevelStatus {
+            filter: self.requested.lock().unwrap_or_else(PoisonError::into_inner).to_string(),
+            reverts_to: revert.as_ref().map(|it| it.to.to_string()),
+            reverts_in_ms: revert
+                .as_ref()
+                .map(|it| clock::as_ms(it.at.saturating_duration_since(Instant::now()))),
+        }
+    }
+
+    /// Sets the level of the root for `duration`. Then its last permanent level returns.
+    pub fn set_root_for(&'static self, level: LogLevel, duration: Duration, tasks: &Tasks) {
+        let mut revert = self.revert.lock().unwrap_or_else(PoisonError::into_inner);
+        if revert.is_none() {
+            tasks.spawn(TaskKind::Background, "log-level.revert", move |stop| async move {
+                while !self.revert_if_due(Instant::now()) && stop.or(sleep(REVERT_INTERVAL)).await.is_some() {
+                }
+            });
+        }
+        let previous = self.replace_root(match level {
+            LogLevel::Error => LevelFilter::ERROR,
+            LogLevel::Warn => LevelFilter::WARN,
+            LogLevel::Info => LevelFilter::INFO,
+            LogLevel::Debug => LevelFilter::DEBUG,
+            LogLevel::Trace => LevelFilter::TRACE,
+        });
+        *revert =
+            Some(Revert { to: revert.as_ref().map_or(previous, |it| it.to), at: Instant::now() + duration });
+    }
+
+    /// Returns whether the level is permanent now.
+    fn revert_if_due(&self, now: Instant) -> bool {
+        let mut revert = self.revert.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(Revert { to, .. }) = revert.take_if(|it| it.at <= now) {
+            self.replace_root(to);
+        }
+        revert.is_none()
+    }
+
+    /// Returns the previous level.
+    fn replace_root(&self, level: LevelFilter) -> LevelFilter {
+        let mut requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
+        let previous = requested.default_level().unwrap_or(LevelFilter::OFF);
+        *requested = requested.clone().with_default(level);
+        let _ = self.filter.reload(quiet_libraries(&requested));
+        previous
+    }
+
     /// Sets the levels of loggers. `None` makes a logger inherit its level again. With
     /// `validate_only`, the changes are only checked.
     ///
@@ -122,6 +189,7 @@ impl LogLevels {
         changes: &[(&str, Option<LevelFilter>)],
         validate_only: bool,
     ) -> Result<(), LogLevelError> {
+        let mut revert = self.revert.lock().unwrap_or_else(PoisonError::into_inner);
         let mut requested = self.requested.lock().unwrap_or_else(PoisonError::into_inner);
         let mut root = requested.default_level().unwrap_or(LevelFilter::OFF);
         let mut own: BTreeMap<&str, LevelFilter> = requested.iter().collect_tree();
@@ -138,6 +206,9 @@ impl LogLevels {
             return Err(LogLevelError::TooMany(own.len()));
         }
         if !validate_only {
+            if let Some(revert) = revert.as_mut().filter(|_| changes.iter().any(|(name, _)| *name == ROOT)) {
+                *revert = Revert { to: root, at: Instant::now() };
+            }
             *requested = Targets::new().with_default(root).with_targets(own);
             // This fails only if the subscriber no longer exists.
             let _ = self.filter.reload(quiet_libraries(&requested));
@@ -194,6 +265,23 @@ mod tests {
         assert_eq!([listed["broker"], listed["kafka_server::api"]], [LevelFilter::DEBUG, LevelFilter::OFF]);
         levels.change(&[("kafka_server::api", None)], false).unwrap();
         assert_eq!(enabled(), [true, true, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_temporary_level_reverts_to_the_last_permanent_one() {
+        const MINUTE: Duration = Duration::from_secs(60);
+        let (levels, _layer) = LogLevels::new("info,broker=warn".parse().unwrap());
+        let (levels, tasks) = (&*Box::leak(Box::new(levels)), Tasks::new());
+        let filter_later = async || {
+            sleep(2 * MINUTE).await;
+            levels.status().filter
+        };
+        levels.set_root_for(LogLevel::Debug, MINUTE, &tasks);
+        levels.set_root_for(LogLevel::Trace, 3 * MINUTE, &tasks);
+        assert_eq!([filter_later().await, filter_later().await], ["broker=warn,trace", "broker=warn,info"]);
+        levels.set_root_for(LogLevel::Debug, MINUTE, &tasks);
+        levels.change(&[(ROOT, Some(LevelFilter::ERROR))], false).unwrap();
+        assert_eq!(filter_later().await, "broker=warn,error");
     }
 
     #[test]
