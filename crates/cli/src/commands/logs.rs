@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, BufWriter, Write},
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -62,7 +62,7 @@ pub(crate) struct LogsCommand {
     data_dir: Option<PathBuf>,
 }
 
-fn parse_level(text: &str) -> Result<LogLevel, String> {
+pub(crate) fn parse_level(text: &str) -> Result<LogLevel, String> {
     let name = text.to_ascii_uppercase().replace("WARNING", "WARN");
     let level = serde_json::from_value(Value::String(name));
     level.map_err(|_| "expected error, warn, info, debug or trace".to_owned())
@@ -93,7 +93,7 @@ impl LogSource {
 
 impl LogsCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let directory = self.find_files(connection)?;
+        let directory = find_log_files(self.data_dir.as_deref(), connection)?;
         let [from, to] = [self.since, self.until].map(|time| time.map(|ms| u64::try_from(ms).unwrap_or(0)));
         let query = LogsQuery { level: self.level, event: self.event, from, to, limit: None };
         let selection = Selection { processes: self.processes, query };
@@ -114,18 +114,21 @@ impl LogsCommand {
             lines = source.read(&selection, usize::MAX).await?;
         }
     }
+}
 
-    /// Returns the directory with the log files, unless the user has selected another cluster.
-    fn find_files(&self, connection: &ConnectionArgs) -> Result<Option<PathBuf>, Failure> {
-        let is_given = self.data_dir.is_some();
-        if !is_given
-            && (connection.names_cluster() || matches!(connection.cluster()?, ConfiguredCluster::Context(_)))
-        {
-            return Ok(None);
-        }
-        let logs = relative(&find_cluster_directory(self.data_dir.as_deref())?.join(LOGS_DIRECTORY));
-        Ok((is_given || logs.is_dir()).then_some(logs))
+/// Returns the directory with the log files, unless the user has selected another cluster.
+pub(crate) fn find_log_files(
+    data_dir: Option<&Path>,
+    connection: &ConnectionArgs,
+) -> Result<Option<PathBuf>, Failure> {
+    let is_given = data_dir.is_some();
+    if !is_given
+        && (connection.names_cluster() || matches!(connection.cluster()?, ConfiguredCluster::Context(_)))
+    {
+        return Ok(None);
     }
+    let logs = relative(&find_cluster_directory(data_dir)?.join(LOGS_DIRECTORY));
+    Ok((is_given || logs.is_dir()).then_some(logs))
 }
 
 #[derive(Serialize)]

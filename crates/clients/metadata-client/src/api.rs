@@ -30,7 +30,7 @@ use http_api::{
     history::MetadataDiff,
     internal_topics::CreateInternalTopicRequest,
     isr::{AlterIsrRequest, AlterIsrResponse},
-    logs::{LogLine, LogsQuery},
+    logs::{LogLevelStatus, LogLine, LogsQuery, SetLogLevelRequest},
     members::{AddMemberRequest, MembersResponse, TransferLeaderRequest, TransferLeaderResponse},
     producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
     query::{
@@ -42,7 +42,7 @@ use http_api::{
     reassignments::{ReassignRequest, ReassignResponse, ReassignmentInfo},
     records::{RecordTrace, TopicWriters},
     routes,
-    storage::StoredLogList,
+    storage::{DiskStatus, StoredLogList},
     suspicions::{SuspicionRequest, SuspicionResponse},
     tiers::PublishTierRequest,
     topics::{DeletedTopic, RaiseLeaderEpochsRequest, RestoreTopicRequest},
@@ -75,6 +75,21 @@ pub fn readyz() -> Call<Readiness> {
 /// Returns the state of a broker and its replicas.
 pub fn storage_status() -> Call<http_api::StorageStatus> {
     Call::to(&routes::STORAGE_STATUS, &[])
+}
+
+/// Returns the data directories of a broker.
+pub fn disks() -> Call<Vec<DiskStatus>> {
+    Call::to(&routes::LIST_DISKS, &[])
+}
+
+/// Returns the log level of a process.
+pub fn log_level() -> Call<LogLevelStatus> {
+    Call::to(&routes::GET_LOG_LEVEL, &[])
+}
+
+/// Sets the log level of a process for a limited time.
+pub fn set_log_level(request: &SetLogLevelRequest) -> Call<LogLevelStatus> {
+    Call::without_key(&routes::SET_LOG_LEVEL, &[]).json(request)
 }
 
 /// Returns the metadata of the whole cluster.

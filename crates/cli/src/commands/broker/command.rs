@@ -5,12 +5,15 @@ use std::io::{self, Write};
 
 use clap::Subcommand;
 use common::BrokerId;
-use http_api::{BrokerInfo, ErrorCode, StorageStatus, routes};
-use metadata_client::{CallError, HttpRequest, MetadataClient, api};
+use http_api::{BrokerInfo, ErrorCode};
+use metadata_client::{CallError, MetadataClient, api};
 use serde::Serialize;
 use transport::client_url;
 
-use super::{add::AddArgs, cordon, local_process::find_local_process};
+use super::{
+    add::AddArgs, cordon, describe::BrokerView, disks::DiskReport, local_process::find_local_process,
+    log_level::LogLevelArgs,
+};
 use crate::{
     commands::{
         shared::{
@@ -34,11 +37,22 @@ pub(crate) enum BrokerCommand {
         #[command(flatten)]
         watch: WatchArgs,
     },
-    /// Show the state of a broker, as reported by the controller and by the broker
+    /// Show the state, disks and topics of a broker; `-o wide` lists all replicas
     Describe {
         /// ID of the broker to describe
         id: BrokerId,
     },
+    /// Show the free disk space, how soon it ends, and the largest and fastest-growing topics
+    ///
+    /// DATA is the size of the replicas in a data directory, and OTHER the rest of the used space.
+    /// GROWTH covers the last minute for a disk, and 2 s for a topic. `-o wide` lists all topics.
+    Disks {
+        /// IDs of the brokers [default: all]
+        #[arg(value_name = "ID", value_delimiter = ',')]
+        ids: Vec<BrokerId>,
+    },
+    /// Show the log level of a broker or metadata node, or set it for a limited time
+    LogLevel(LogLevelArgs),
     /// Show or change the settings of a broker; changes apply without a restart
     Config {
         /// ID of the broker to configure
@@ -99,23 +113,9 @@ impl BrokerCommand {
                 };
                 watch.emit(connection.output, fetch).await
             }
-            Self::Describe { id } => {
-                let broker = client.call(&api::broker(id)).await?;
-                connection.routes.add_brokers(std::slice::from_ref(&broker));
-                let request = HttpRequest::get(format!("{}{}", broker.url(), routes::STORAGE_STATUS.path));
-                let reported = match client.http().send(request).await {
-                    Ok(reply) if reply.status.is_success() => reply.json().ok(),
-                    Ok(reply) => {
-                        say!("broker {id} at {} returned {}", client_url(&broker.url()), reply.status);
-                        None
-                    }
-                    Err(error) => {
-                        say!("broker {id} does not respond: {error}");
-                        None
-                    }
-                };
-                connection.output.emit(&BrokerView { broker, reported })
-            }
+            Self::Describe { id } => connection.output.emit(&BrokerView::fetch(&client, id).await?),
+            Self::Disks { ids } => connection.output.emit(&DiskReport::fetch(&client, &ids).await?),
+            Self::LogLevel(args) => args.run(&client, connection.output).await,
             Self::Config { id, change } => change.run(ConfigOwner::Brokers(Some(id)), connection).await,
             Self::Add(args) => args.run(connection).await,
             Self::Cordon { ids } => cordon::cordon(&client, &ids).await,
@@ -173,7 +173,7 @@ async fn removal_failure(error: CallError, id: BrokerId, client: &MetadataClient
 
 #[derive(Serialize)]
 #[serde(transparent)]
-struct BrokerList(Vec<BrokerInfo>);
+pub(super) struct BrokerList(pub(super) Vec<BrokerInfo>);
 
 impl BrokerList {
     fn table(&self) -> Table<9> {
@@ -207,57 +207,5 @@ impl Render for BrokerList {
         table.column("DIRECTORY", self.0.iter().map(|broker| or_dash(broker.directory_id.as_ref())));
         table.column("INCARNATION", self.0.iter().map(|broker| broker.incarnation_id.to_string()));
         table.write(out)
-    }
-}
-
-/// The state of a broker, as reported by the controller and by the broker itself.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct BrokerView {
-    /// The state in the cluster metadata.
-    broker: BrokerInfo,
-    /// The broker's own response, if there is one. The JSON name `own` is part of the output
-    /// format.
-    #[serde(rename = "own")]
-    reported: Option<StorageStatus>,
-}
-
-impl Render for BrokerView {
-    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        BrokerList(vec![self.broker.clone()]).render(out)?;
-        if let Some(demotion) = &self.broker.demotion {
-            writeln!(out, "\nEvidence for its demotion: {}", demotion.evidence)?;
-        }
-        let Some(reported) = &self.reported else { return writeln!(out, "\nThe broker does not respond.") };
-        writeln!(
-            out,
-            "\nfollows controller {}  metadata version {}  failed heartbeats {}  rediscoveries {}",
-            or_dash(reported.controller.as_ref().map(|controller| format!(
-                "{} at {} in term {}",
-                controller.id,
-                client_url(&controller.url),
-                controller.term
-            ))),
-            reported.metadata_version,
-            reported.heartbeat.consecutive_failures,
-            reported.heartbeat.rediscoveries,
-        )?;
-        let mut table = Table::new(["TOPIC", "PARTITION", "ROLE", "LEADER", "LEADER EPOCH", "IN SYNC"]);
-        for replica in &reported.partitions {
-            table.row([
-                replica.topic_name.to_string(),
-                replica.partition.to_string(),
-                crate::commands::name_of(&replica.role),
-                or_dash(replica.leader),
-                replica.leader_epoch.to_string(),
-                replica.in_sync.to_string(),
-            ]);
-        }
-        table.write(out)?;
-        for replica in &reported.partitions {
-            let Some(error) = &replica.storage_error else { continue };
-            writeln!(out, "storage error of {}-{}: {error}", replica.topic_name, replica.partition)?;
-        }
-        Ok(())
     }
 }

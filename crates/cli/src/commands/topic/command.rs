@@ -2,6 +2,7 @@
 //! are in [`crate::commands::topic::replicas`].
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
     time::Duration,
@@ -65,7 +66,7 @@ pub(crate) enum TopicCommand {
         /// Also list internal topics, such as `__consumer_offsets`
         #[arg(long, short, aliases = ["internal", "include-internal"], short_alias = 'i')]
         all: bool,
-        /// Add the size on disk of one replica of all partitions to the table
+        /// Add the size on disk of one replica of all partitions, and list the largest topics first
         #[arg(long)]
         size: bool,
         /// Print only the names in the table, one on each line
@@ -195,6 +196,9 @@ impl TopicCommand {
                     let shown = if is_wide { topics.as_slice() } else { &[] };
                     let tiers = fetch_tier_sizes(&client, shown).await;
                     let sizes = if size { Some(fetch_disk_sizes(&client).await?) } else { None };
+                    if let Some(sizes) = &sizes {
+                        topics.sort_by_cached_key(|topic| Reverse(topic_size(topic, sizes)));
+                    }
                     Ok::<_, Failure>(TopicList { topics, tiers, sizes, has_only_names: names })
                 };
                 watch.emit(connection.output, fetch).await
@@ -316,7 +320,15 @@ async fn fetch_disk_sizes(client: &MetadataClient) -> Result<BTreeMap<TopicParti
     let brokers = client.call(&api::brokers()).await?;
     let options = ClusterOptions { max_block: OFFSETS_TIMEOUT, ..ClusterOptions::default() };
     let usage = DiskReader::new(&brokers, |addresses| Cluster::new(addresses, options)).read().await?;
+    for id in brokers.iter().map(|broker| broker.broker_id).filter(|id| !usage.contains_key(id)) {
+        say!("warning: broker {id} has not reported its replicas; the sizes are those of other brokers");
+    }
     Ok(partition_sizes(&usage).into_iter().map(|(partition, bytes)| (partition.clone(), bytes)).collect())
+}
+
+/// Returns the size of a topic in bytes, if all its partitions have one.
+fn topic_size(topic: &TopicInfo, sizes: &BTreeMap<TopicPartition, u64>) -> Option<u64> {
+    topic.partitions.iter().map(|it| sizes.get(&TopicPartition::new(topic.topic_name.as_str(), it.id))).sum()
 }
 
 fn alter_request(
@@ -377,14 +389,7 @@ impl TopicList {
     fn table(&self) -> Table<6> {
         let mut table = topics_table(&self.topics);
         if let Some(sizes) = &self.sizes {
-            // The size is unknown unless all partitions have one.
-            let size = |topic: &TopicInfo| {
-                let bytes = topic
-                    .partitions
-                    .iter()
-                    .map(|it| sizes.get(&TopicPartition::new(topic.topic_name.as_str(), it.id)).copied());
-                or_dash(bytes.sum::<Option<u64>>().map(text::size))
-            };
+            let size = |topic| or_dash(topic_size(topic, sizes).map(text::size));
             table.column("SIZE", self.topics.iter().map(size));
         }
         table

@@ -43,6 +43,27 @@ impl Cursor {
     }
 }
 
+/// Returns the name and the base URL of each metadata node and broker.
+async fn list_processes(client: &MetadataClient) -> Result<Vec<(String, String)>, Failure> {
+    let members = client.call(&api::members()).await?;
+    let brokers = client.call(&api::brokers()).await?;
+    members.iter().for_each(|member| client.http().routes().add_node(&member.url));
+    client.http().routes().add_brokers(&brokers);
+    let members = members.into_iter().map(|member| (node_name(member.node_id), member.url));
+    Ok(members.chain(brokers.iter().map(|broker| (broker_name(broker.broker_id), broker.url()))).collect())
+}
+
+/// Returns the name and the base URL of the process with this name or id. If a broker and a
+/// metadata node share the id, it refers to the broker.
+pub async fn find_process(client: &MetadataClient, word: &str) -> Result<(String, String), Failure> {
+    let processes = list_processes(client).await?;
+    let is_meant = |name: &str| name == word || name.split_once('-').is_some_and(|(_, id)| id == word);
+    processes.iter().rfind(|(name, _)| is_meant(name)).cloned().ok_or_else(|| {
+        let known: Vec<&str> = processes.iter().map(|(name, _)| name.as_str()).collect();
+        Failure::failed(format!("the cluster has no process `{word}`; it has {}", known.join(", ")))
+    })
+}
+
 impl LogServers {
     pub async fn find(
         connection: &dyn Connector,
@@ -50,13 +71,7 @@ impl LogServers {
         notify: Notify,
     ) -> Result<Self, Failure> {
         let client = connection.client()?;
-        let members = client.call(&api::members()).await?;
-        let brokers = client.call(&api::brokers()).await?;
-        members.iter().for_each(|member| client.http().routes().add_node(&member.url));
-        client.http().routes().add_brokers(&brokers);
-        let members = members.into_iter().map(|member| (node_name(member.node_id), member.url));
-        let brokers = brokers.iter().map(|broker| (broker_name(broker.broker_id), broker.url()));
-        let (names, urls): (Vec<String>, Vec<String>) = members.chain(brokers).unzip();
+        let (names, urls): (Vec<String>, Vec<String>) = list_processes(&client).await?.into_iter().unzip();
         selection.check(&names)?;
         let selected = names.into_iter().zip(urls).filter(|(name, _)| selection.includes(name));
         let servers =
