@@ -31,7 +31,7 @@ pub fn find_default_file() -> Option<PathBuf> {
 /// A parsed services file.
 pub struct ServicesFile {
     path: PathBuf,
-    json: Value,
+    pub json: Value,
 }
 
 impl ServicesFile {

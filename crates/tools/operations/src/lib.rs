@@ -2,6 +2,7 @@
 
 pub mod audit_timeline;
 pub mod brokers;
+pub mod bundle;
 pub mod certificate_files;
 pub mod cluster_file;
 pub mod groups;

@@ -1,8 +1,11 @@
 //! `dmq cluster`: cluster status, cluster-wide broker settings, and upgrades.
 
+use std::path::PathBuf;
+
 use clap::Subcommand;
 
 use super::{
+    bundle,
     file::{self, ApplyArgs},
     init::InitArgs,
     restart::RestartArgs,
@@ -58,6 +61,14 @@ pub(crate) enum ClusterCommand {
     ///
     /// Without --prune, the changes are applied immediately; use --dry-run to preview them.
     Apply(ApplyArgs),
+    /// Collect a support bundle: the logs, metrics and state of all processes
+    ///
+    /// The archive contains no secrets and no records. It takes less than a minute, even if
+    /// processes are down or hang. Its index.json lists what is missing, and why.
+    Bundle {
+        /// The archive to create [default: dmq-bundle-TIME.tar.gz]
+        file: Option<PathBuf>,
+    },
     /// Show the state of an upgrade to another release, and finalize it
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
@@ -74,6 +85,7 @@ impl ClusterCommand {
             Self::Config(change) => change.run(ConfigOwner::Brokers(None), connection).await,
             Self::Export => file::export(connection).await,
             Self::Apply(args) => args.run(connection).await,
+            Self::Bundle { file } => bundle::create(file, connection).await,
             Self::Upgrade(command) => command.run(connection).await,
         }
     }

@@ -1,5 +1,6 @@
 //! `dmq cluster`.
 
+mod bundle;
 mod command;
 mod file;
 mod init;

@@ -15,6 +15,7 @@
 //! | `addresses` | brokers without an entry, and commands behind forwarded ports |
 //! | `replication` | records survive SIGKILL of partition leaders and of all brokers |
 //! | `shutdowns` | brokers that receive SIGTERM at the same time stop one after the other |
+//! | `on_call` | disks, log levels and the support bundle, with half of the cluster down |
 //! | `scripts` | the `curl` examples in `scripts/` |
 //! | `clients` | Kafka clients in five languages, and parts of their own test suites |
 //! | `browser` | the web console in Chromium |
@@ -98,6 +99,7 @@ mod metrics;
 mod mirror_checks;
 mod mirrors;
 mod moves;
+mod on_call;
 mod packages;
 mod pages;
 mod permissions;

@@ -268,6 +268,10 @@ async fn secrets_appear_nowhere() {
     audit::wait_for_entry(&cluster, "LOGIN_REFUSED", &unknown_user, "no user with this name").await;
     findings.add("audit log", serde_json::to_string(&audit::entries(&cluster).await).unwrap());
     findings.add_responses(&cluster).await;
+    cluster.run(testkit::dmq(), &["cluster", "bundle", "bundle.tar.gz"], "").await;
+    let bundle = String::from_utf8(cluster.run("tar", &["-xzOf", "bundle.tar.gz"], "").await.stdout).unwrap();
+    assert!(bundle.contains("access.login_failed") && bundle.contains("USER_CHANGED"));
+    findings.add("support bundle", bundle);
 
     let mut secrets: BTreeSet<String> = MISPLACED.map(str::to_owned).into();
     secrets.extend([PASSWORD.to_owned(), token.clone()]);
