@@ -80,7 +80,8 @@ const TOPIC_OPTIONS: [&str; 3] = ["--topic", "--topics", "-t"];
 const KEPT_OPTIONS: [&str; 5] = ["--since", "--limit", "--watch", "--follow", "--dry-run"];
 
 /// Additional tips, each shown if the suggested command starts with the given prefix.
-const MORE_TIPS: [(&str, &str); 3] = [
+const MORE_TIPS: [(&str, &str); 4] = [
+    ("dmq broker disks", "`dmq topic list --size` lists the topics by size"),
     ("dmq topic reassign ", "`dmq cluster rebalance` moves the replicas of all topics"),
     ("dmq produce ", "without --file, it reads standard input: `echo hello | dmq produce orders`"),
     ("dmq quota set ", "`dmq user add alice` creates a user with a password"),

@@ -153,7 +153,7 @@ pub(crate) enum MembersCommand {
         /// ID of the node with the empty database
         id: NodeId,
     },
-    /// Transfer leadership
+    /// Move the controller, which is the Raft leader, to another metadata node
     Transfer {
         /// ID of the new leader [default: the voter with the most complete log]
         id: Option<NodeId>,

@@ -88,18 +88,21 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     ("dev", "--partitions", "--set num.partitions={}"),
     ("logs", "--errors", "--level error"),
     ("logs", "--timestamps|-t|--all", ""),
+    ("broker log-level", "--duration|--ttl|--expiry-seconds|-e", "--for"),
+    ("broker log-level", "--level|-l", ""),
     ("up", "--wait", "--detach"),
 ];
 
 /// The start of a command, the number of its words, and the options that other tools use for its
 /// first argument.
-const NAME_OPTIONS: [(&str, usize, &str); 6] = [
+const NAME_OPTIONS: [(&str, usize, &str); 7] = [
     ("consume|produce", 1, "--topic|-t"),
     ("topic", 2, "--topic|-t"),
     ("group dead", 3, "--group|-g"),
     ("group", 2, "--group|-g"),
     ("job", 2, "--queue|-q"),
     ("kv", 2, "--key"),
+    ("raft members transfer", 3, "--to|--target|--node|--node-id|--id"),
 ];
 
 /// Parts of the name of an option that do not change its meaning, as in `--num-partitions`.
@@ -224,6 +227,7 @@ fn split_range(range: &str) -> Option<(&str, &str)> {
 /// Rewrites options whose meaning depends on their value, and splits lists of headers.
 pub(super) fn replace_values(words: &[String]) -> Vec<String> {
     let command = words.first().map(String::as_str).unwrap_or_default();
+    let has_size = words.iter().any(|word| word == "--size");
     let mut replaced = Vec::new();
     let mut words = words.iter().map(String::as_str).peekable();
     while let Some(word) = words.next() {
@@ -241,6 +245,8 @@ pub(super) fn replace_values(words: &[String]) -> Vec<String> {
             {
                 vec!["--from", start, "--to", end]
             }
+            ("topic", "--sort" | "--sort-by", Some("size")) if has_size => Vec::new(),
+            ("topic", "--sort" | "--sort-by", Some("size")) => vec!["--size"],
             ("job", "--state", Some("failed")) => vec!["--state", "dead"],
             ("consume", "-o", Some(end)) if end.starts_with("e@") => vec!["--to", end],
             ("consume", "-o", Some(start)) if parse_position(start).is_ok() => vec!["--from", start],

@@ -76,6 +76,14 @@ const STARTS: &[(&str, &str)] = &[
     ("lag", "group list"),
     ("user describe|show|permissions|acls", "acl list --for"),
     ("broker|cluster logs|log", "logs"),
+    ("broker|node|cluster|metadata-node log-level|loglevel|set-log-level", "broker log-level"),
+    (
+        "cluster|raft|controller|metadata|node transfer|transfer-leadership|transfer-leader|move-leader|\
+         move-controller|transfer-controller|step-down",
+        "raft members transfer",
+    ),
+    ("controller|raft move|elect|failover", "raft members transfer"),
+    ("move-leader|move-controller|transfer-leadership", "raft members transfer"),
     ("cluster down|stop|shutdown", "down"),
     ("stop|shutdown|kafka-server-stop|kafka-server-stop.sh", "down"),
     ("redpanda|container stop", "down"),

@@ -118,6 +118,13 @@ pub(super) const JOBS: &[Job] = &[
         "follows controller",
         &["broker describe 101", "broker info 101", "describe node 101"],
     ),
+    show("see which disk fills", "FULL IN", &["broker disks", "kafka-log-dirs.sh --describe"]),
+    show(
+        "log more for a while",
+        "returns to",
+        &["broker log-level 101 debug --for 1s", "node log-level 1 info"],
+    ),
+    show("collect a support bundle", "wrote", &["debug bundle"]),
     // Topics
     show(
         "list the topics",
@@ -778,6 +785,6 @@ pub(super) const JOBS: &[Job] = &[
     show(
         "move the controller role to another node",
         "leadership moved",
-        &["raft members transfer", "move-leader"],
+        &["raft members transfer", "move-leader", "cluster transfer-leadership", "controller move"],
     ),
 ];
