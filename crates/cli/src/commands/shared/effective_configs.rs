@@ -87,14 +87,14 @@ fn source_of(source: ConfigSource) -> SettingSource {
     }
 }
 
+/// Returns the value in a larger unit, such as `7d`, if there is one.
+pub(crate) fn with_unit(family: SettingFamily, name: &str, value: &str) -> Option<String> {
+    family.setting(name)?.unit()?.format(value.trim().parse().ok()?)
+}
+
 /// Appends the value in a larger unit: `604800000 (7d)`.
 pub(crate) fn describe_value(family: SettingFamily, name: &str, value: &str) -> String {
-    let unit = family.setting(name).and_then(|setting| setting.unit());
-    let number = value.trim().parse().ok();
-    match unit.zip(number).and_then(|(unit, number)| unit.format(number)) {
-        Some(text) => format!("{value} ({text})"),
-        None => value.to_owned(),
-    }
+    with_unit(family, name, value).map_or_else(|| value.to_owned(), |text| format!("{value} ({text})"))
 }
 
 impl Render for EffectiveConfigs {

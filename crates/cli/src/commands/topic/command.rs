@@ -41,6 +41,7 @@ use crate::{
     commands::shared::{
         clients::ProducersArgs,
         configs::{ConfigArgs, ConfigOwner, complete_setting, explain_refusal, merge_changes, parse_setting},
+        effective_configs::with_unit,
         execution::Retarget,
     },
     connection::ConnectionArgs,
@@ -172,9 +173,6 @@ pub(crate) struct Assignment(Vec<Vec<BrokerId>>);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Retention(Vec<(String, String)>);
 
-/// Default replication factor. Smaller clusters use the number of brokers.
-const REPLICATION_FACTOR: i64 = 3;
-
 impl TopicCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         // A copy uses only brokers, which may belong to another cluster than the metadata nodes.
@@ -225,7 +223,7 @@ impl TopicCommand {
                 connection.output.emit(&topic)
             }
             Self::Trim(args) => args.run(connection, retarget).await,
-            Self::Delete(args) => args.run(connection).await,
+            Self::Delete(args) => args.run(connection, retarget).await,
             Self::Deleted => deleted::list(connection).await,
             Self::Restore(args) => args.run(connection).await,
         }
@@ -261,23 +259,27 @@ impl CreateArgs {
                 Some(factor) => factor,
                 None => {
                     let brokers = client.call(&api::brokers()).await?.len();
-                    i64::try_from(brokers).unwrap_or(i64::MAX).clamp(1, REPLICATION_FACTOR)
+                    CreateTopicRequest::default_replication_factor(brokers).into()
                 }
             };
             request.num_partitions = Some(partitions.unwrap_or(1));
             request.replication_factor = Some(replication_factor);
         }
         let created = client.call(&api::create_topic(&request)).await;
-        if self.if_not_exists
-            && created.as_ref().is_err_and(|it| it.code() == Some(ErrorCode::TopicAlreadyExists))
-        {
-            say!("topic `{}` already exists", request.topic_name);
-            return connection.output.emit(&client.call(&api::topic(&request.topic_name)).await?);
-        }
-        let topic = created.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
-        say!("created topic `{}`", topic.topic_name);
-        warn_about_settings(&topic, notify);
-        connection.output.emit(&topic)
+        let (topic, result) = match created {
+            Err(error) if self.if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                let name = &request.topic_name;
+                (client.call(&api::topic(name)).await?, format!("topic `{name}` already exists"))
+            }
+            created => {
+                let topic = created.map_err(|error| explain_refusal(SettingFamily::Topic, error))?;
+                warn_about_settings(&topic, notify);
+                (topic, format!("created topic `{}`", request.topic_name))
+            }
+        };
+        let partitions = count(topic.partitions.len(), "partition");
+        say!("{result} with {partitions} and replication factor {}", topic.current_replication_factor());
+        if connection.output == Format::Table { Ok(()) } else { connection.output.emit(&topic) }
     }
 }
 
@@ -591,7 +593,9 @@ pub(crate) async fn describe_topic(
 }
 
 fn settings(configs: &BTreeMap<String, String>) -> String {
-    comma_separated(configs.iter().map(|(name, value)| format!("{name}={value}")))
+    comma_separated(configs.iter().map(|(name, value)| {
+        format!("{name}={}", with_unit(SettingFamily::Topic, name, value).as_ref().unwrap_or(value))
+    }))
 }
 
 #[cfg(test)]

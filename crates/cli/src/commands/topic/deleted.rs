@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use backup::Controllers;
 use clap::Args;
 use common::TopicId;
+use explain::text;
 use feature_state::jobs::check_restored_name;
 use http_api::{
     ErrorCode,
@@ -13,10 +14,11 @@ use http_api::{
 };
 use metadata_client::{CallError, MetadataClient, api};
 use operations::{similar_names::suggest_among, topics::trim::is_unused};
+use runtime::clock;
 use serde::Serialize;
 
 use crate::{
-    commands::utc,
+    commands::{shared::execution::Retarget, utc},
     connection::ConnectionArgs,
     exit::Failure,
     output::{Render, Table, say},
@@ -51,18 +53,25 @@ pub(crate) struct RestoreArgs {
 }
 
 impl DeleteArgs {
-    pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
+    pub(crate) async fn run(self, connection: &ConnectionArgs, retarget: Retarget) -> Result<(), Failure> {
         let client = &connection.client()?;
         let name = &self.name;
+        // An outdated node could describe an earlier topic with this name.
+        let latest = ReadQuery { consistency: Consistency::Linearizable };
         if !self.purge {
             if let Err(error) = client.call(&api::delete_topic(name)).await {
                 return self.accept_missing(error);
             }
-            say!("deleted topic `{name}`");
+            let deleted = client.call(&api::deleted_topics().query(&latest)).await.unwrap_or_default();
+            let undo = deleted.iter().rfind(|it| has_name_or_id(it, name)).map(|it| {
+                let left_ms = it.restorable_until_ms.saturating_sub(clock::unix_ms());
+                // Without rounding up, a day would appear as 23 h.
+                let left = text::duration(left_ms.saturating_add(left_ms / 1_000));
+                format!("; undo within {left}: `{}`", retarget(&format!("dmq topic restore {name}")))
+            });
+            say!("deleted topic `{name}`{}", undo.unwrap_or_default());
             return Ok(());
         }
-        // An outdated node could describe an earlier topic with this name.
-        let latest = ReadQuery { consistency: Consistency::Linearizable };
         let deleted = match client.call(&api::topic(name).query(&latest)).await {
             Ok(topic) => {
                 let earlier = client.call(&api::deleted_topics().query(&latest)).await?;

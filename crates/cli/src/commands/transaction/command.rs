@@ -5,14 +5,18 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use common::PartitionId;
 use explain::text::shell_word;
-use kafka_client::{Cluster, TopicPartition, TransactionDescription, TransactionFilter};
+use kafka_client::{Cluster, ClusterError, TopicPartition, TransactionDescription, TransactionFilter};
 use operations::topics::lookup::find_topic;
 use runtime::clock;
 
-use super::render::{HangingList, TransactionList, TransactionView};
+use super::render::{HangingList, HeldGroups, TransactionList, TransactionView};
 use crate::{
-    commands::shared::time::parse_age, connection::ConnectionArgs, exit::Failure, kafka::BootstrapArgs,
-    output::say, watch::WatchArgs,
+    commands::shared::time::parse_age,
+    connection::ConnectionArgs,
+    exit::Failure,
+    kafka::BootstrapArgs,
+    output::{Format, say},
+    watch::WatchArgs,
 };
 
 /// The states of a transactional id, as Kafka names them.
@@ -93,8 +97,14 @@ impl TransactionCommand {
                     longer_than: args.longer_than,
                     ..TransactionFilter::default()
                 };
-                let fetch =
-                    async || Ok::<_, Failure>(TransactionList::new(cluster.transactions(&filter).await?));
+                let fetch = async || {
+                    let listed = cluster.transactions(&filter).await?;
+                    let shown = if connection.output == Format::Wide { listed.as_slice() } else { &[] };
+                    let mut open = cluster.describe_listed(shown).await?;
+                    open.retain(|it| !it.partitions.is_empty());
+                    let held_groups = Box::pin(find_held_groups(&cluster, &open)).await.ok();
+                    Ok::<_, Failure>(TransactionList::new(listed, open, held_groups))
+                };
                 args.watch.emit(connection.output, fetch).await
             }
             Self::Describe { id, bootstrap } => {
@@ -141,6 +151,28 @@ impl AbortArgs {
             _ => Err(Failure::usage("specify a transactional id, or --partition and --start-offset")),
         }
     }
+}
+
+/// Finds the groups that wait for these transactions if they use `read_committed`. A group that has
+/// passed the first record of a transaction does not use that level.
+async fn find_held_groups(
+    cluster: &Cluster,
+    open: &[TransactionDescription],
+) -> Result<HeldGroups, ClusterError> {
+    let mut held = HeldGroups::new();
+    if open.is_empty() {
+        return Ok(held);
+    }
+    let partitions = open.iter().flat_map(|it| &it.partitions).filter(|it| !it.topic.starts_with("__"));
+    let starts = cluster.open_transactions(Vec::from_iter(partitions.cloned())).await?;
+    for (group, offsets) in cluster.committed_offsets_of(cluster.group_ids().await?).await? {
+        for it in
+            starts.iter().filter(|it| offsets.get(&it.partition).is_some_and(|own| own.offset <= it.start))
+        {
+            held.entry(it.producer_id).or_default().insert(group.clone());
+        }
+    }
+    Ok(held)
 }
 
 async fn abort_id(cluster: Cluster, id: &str) -> Result<(), Failure> {

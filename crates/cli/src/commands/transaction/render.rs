@@ -1,21 +1,36 @@
 //! Prints transactions as tables or JSON.
 
-use std::io::{self, Write};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, Write},
+};
 
 use common::BrokerId;
+use explain::text;
 use kafka_client::{ListedTransaction, OpenTransaction, TransactionDescription};
 use runtime::clock;
 use serde::Serialize;
 
 use crate::{
     commands::utc_or_number,
-    output::{Render, Table, or_dash},
+    output::{Render, Table, comma_separated, or_dash},
 };
+
+/// The groups that wait for the transaction of each producer id.
+pub(super) type HeldGroups = BTreeMap<i64, BTreeSet<String>>;
 
 /// A list of transactional ids.
 #[derive(Serialize)]
 #[serde(transparent)]
-pub(super) struct TransactionList(Vec<TransactionRow>);
+pub(super) struct TransactionList {
+    rows: Vec<TransactionRow>,
+    /// The open transactions by their producer id, for wide tables.
+    #[serde(skip)]
+    open: BTreeMap<i64, TransactionDescription>,
+    /// `None` if the groups or the partitions could not be read.
+    #[serde(skip)]
+    held_groups: Option<HeldGroups>,
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -64,21 +79,24 @@ struct HangingRow {
 }
 
 impl TransactionList {
-    pub(super) fn new(transactions: Vec<ListedTransaction>) -> Self {
+    pub(super) fn new(
+        transactions: Vec<ListedTransaction>,
+        open: Vec<TransactionDescription>,
+        held_groups: Option<HeldGroups>,
+    ) -> Self {
         let rows = transactions.into_iter().map(|transaction| TransactionRow {
             transactional_id: transaction.transactional_id,
             coordinator: transaction.coordinator,
             producer_id: transaction.producer_id,
             state: transaction.state,
         });
-        Self(rows.collect())
+        let open = open.into_iter().map(|it| (it.producer_id, it)).collect();
+        Self { rows: rows.collect(), open, held_groups }
     }
-}
 
-impl Render for TransactionList {
-    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+    fn table(&self) -> Table<4> {
         let mut table = Table::new(["TRANSACTIONAL ID", "COORDINATOR", "PRODUCER", "STATE"]);
-        for row in &self.0 {
+        for row in &self.rows {
             table.row([
                 row.transactional_id.clone(),
                 row.coordinator.to_string(),
@@ -86,6 +104,33 @@ impl Render for TransactionList {
                 row.state.clone(),
             ]);
         }
+        table
+    }
+}
+
+impl Render for TransactionList {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.table().write(out)
+    }
+
+    fn render_wide(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut table = self.table();
+        let mut add = |name, cell: &dyn Fn(&TransactionDescription) -> String| {
+            table
+                .column(name, self.rows.iter().map(|row| or_dash(self.open.get(&row.producer_id).map(cell))));
+        };
+        let age_ms = |it: &TransactionDescription| {
+            it.started_ms.map_or(0, |ms| clock::unix_ms().saturating_sub(ms.unsigned_abs()))
+        };
+        add("AGE", &|it| text::duration(age_ms(it)));
+        add("TIMEOUT IN", &|it| text::duration(clock::as_ms(it.timeout).saturating_sub(age_ms(it))));
+        add("PARTITIONS", &|it| {
+            comma_separated(it.partitions.iter().map(|it| format!("{}:{}", it.topic, it.partition)))
+        });
+        add("HOLDS BACK", &|it| match &self.held_groups {
+            Some(held) => comma_separated(held.get(&it.producer_id).into_iter().flatten()),
+            None => "unknown".to_owned(),
+        });
         table.write(out)
     }
 }

@@ -153,7 +153,9 @@ async fn topics(metadata: &str) {
     assert!(again.stderr.contains("TOPIC_ALREADY_EXISTS"), "{}", again.stderr);
 
     let list = run(metadata, &["topic", "list"]).await;
-    assert!(list.stdout.starts_with("TOPIC ") && list.stdout.contains("orders"), "{}", list.stdout);
+    assert!(list.stdout.starts_with("TOPIC ") && list.stdout.contains("retention.ms=1m"), "{}", list.stdout);
+    let existing = run(metadata, &["topic", "create", "orders", "--if-not-exists"]).await;
+    assert_eq!((existing.stdout.as_str(), existing.stderr.lines().count()), ("", 1), "{}", existing.stderr);
     let altered =
         run(metadata, &["topic", "alter", "orders", "-p", "6", "--reset", "retention.ms", "-o", "json"]);
     let altered = altered.await.json();
@@ -166,7 +168,8 @@ async fn topics(metadata: &str) {
     })
     .await;
     leaders_and_replicas(metadata).await;
-    assert_eq!(run(metadata, &["topic", "delete", "orders"]).await.exit, 0);
+    let deleted = run(metadata, &["topic", "delete", "orders"]).await.stderr;
+    assert!(deleted.contains("undo within 24 h: `dmq topic restore orders`"), "{deleted}");
     assert_eq!(run(metadata, &["topic", "describe", "orders"]).await.exit, 1);
 }
 
@@ -309,6 +312,12 @@ async fn transactions(cluster: &Cluster, metadata: &str) {
     let listed = command(&["list", "--state", "Ongoing"]).await.json();
     assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
     assert_eq!(listed[0]["transactionalId"], "copier");
+    for (group, position) in [("waiting", "earliest"), ("ahead", "latest")] {
+        run(metadata, &["group", "reset", group, "--topic", "jobs", "--to", position, "--execute"]).await;
+    }
+    let wide = run(metadata, &["transaction", "list", "--bootstrap", &bootstrap, "-o", "wide"]).await.stdout;
+    assert!(wide.contains(" AGE ") && wide.contains(" jobs:0 "), "{wide}");
+    assert!(wide.contains("waiting") && !wide.contains("ahead"), "{wide}");
     let described = command(&["describe", "copier"]).await.json();
     assert_eq!(described["partitions"], json!([{"topic": "jobs", "partition": 0}]));
     assert_eq!(command(&["describe", "unknown"]).await.exit, 1);

@@ -20,7 +20,7 @@ pub(super) const JOBS: &[Job] = &[
     change_after(
         &["topic create NEW -p 2"],
         "create a topic in a script that runs again",
-        ("", "partitions 2"),
+        ("", "2 partitions"),
         &["topic create NEW --if-not-exists"],
     ),
     show("delete a topic in a script that runs again", "does not exist", &["topic delete NEW --if-exists"]),
@@ -31,11 +31,15 @@ pub(super) const JOBS: &[Job] = &[
         ("consume NEW", "hello"),
         &["topic undelete NEW", "undelete NEW", "restore NEW"],
     ),
-    change("create a topic like another one", ("", "partitions 4"), &["topic create NEW --like orders"]),
-    change("create a compacted topic", ("", "cleanup.policy=compact"), &["topic create NEW --compact"]),
+    change("create a topic like another one", ("", "4 partitions"), &["topic create NEW --like orders"]),
+    change(
+        "create a compacted topic",
+        ("topic describe NEW", "cleanup.policy=compact"),
+        &["topic create NEW --compact"],
+    ),
     change(
         "require two replicas for each write",
-        ("", "min.insync.replicas=2"),
+        ("", "`min.insync.replicas` is 2"),
         &["topic create NEW --min-isr 2", "topic alter OLD -c min.insync.replicas=2"],
     ),
     show("see whether a topic exists", "NEXT OFFSET", &["topic exists orders", "count orders"]),
@@ -97,7 +101,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     change(
         "create a topic with the options of other tools",
-        ("", "partitions 3  replication 1  configs cleanup.policy=compact"),
+        ("topic describe NEW", "partitions 3  replication 1  configs cleanup.policy=compact"),
         &["topic create NEW --num-partitions 3 --rf 1 --cleanup-policy compact"],
     ),
     show("find topics by name", "orders", &["topic list ord*", "topic list --filter ord"]),

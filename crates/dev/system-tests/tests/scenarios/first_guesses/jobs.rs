@@ -168,7 +168,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     change(
         "create a topic that keeps records for a week",
-        ("topic describe NEW", "retention.ms=604800000"),
+        ("topic describe NEW", "retention.ms=7d"),
         &[
             "topic create NEW --retention 7d",
             "topic create NEW -c retention.ms=604800000",
@@ -181,7 +181,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     change(
         "create a topic of limited size",
-        ("topic describe NEW", "retention.bytes=10737418240"),
+        ("topic describe NEW", "retention.bytes=10GiB"),
         &[
             "topic create NEW --retention 10GiB",
             "topic create NEW -c retention.bytes=10737418240",
@@ -190,7 +190,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     change(
         "create a topic that keeps records forever",
-        ("topic describe NEW", "retention.ms=-1"),
+        ("topic describe NEW", "retention.ms=unlimited"),
         &[
             "topic create NEW --retention forever",
             "topic create NEW -c retention.ms=-1",
@@ -238,7 +238,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     change(
         "change the retention of a topic",
-        ("topic describe OLD", "retention.ms=604800000"),
+        ("topic describe OLD", "retention.ms=7d"),
         &[
             "topic config OLD -c retention.ms=7d",
             "topic alter OLD --retention 7d",
@@ -251,7 +251,7 @@ pub(super) const JOBS: &[Job] = &[
     ),
     change(
         "change the size of segments",
-        ("topic describe OLD", "segment.bytes=536870912"),
+        ("topic describe OLD", "segment.bytes=512MiB"),
         &["topic config OLD -c segment.bytes=512MiB", "topic alter OLD -c segment=512MiB"],
     ),
     change(
