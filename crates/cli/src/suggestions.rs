@@ -108,6 +108,7 @@ pub(crate) fn suggest_command(mut error: clap::Error, args: &[String]) -> clap::
         ErrorKind::MissingRequiredArgument if words.first() == Some(&"health") => find_tips(&words),
         // In other tools, `--message` is the value.
         ErrorKind::MissingRequiredArgument if words.contains(&"--message") => find_tips(&words),
+        ErrorKind::ArgumentConflict if words.contains(&"--tombstone") => find_tips(&words),
         ErrorKind::InvalidValue | ErrorKind::ValueValidation => correct_value(&words).into_iter().collect(),
         _ => Vec::new(),
     };

@@ -186,6 +186,9 @@ fn advise_on_alternatives(words: &[&str]) -> Option<String> {
             let topic = shell_word(topic);
             format!("use `dmq allow {user} produce {topic} && dmq allow {user} consume {topic}`")
         }
+        ["clients" | "connections", ..] | ["client", "list" | "ls", ..] => {
+            "use `dmq cluster clients`".to_owned()
+        }
         ["client" | "connection-string" | "bootstrap-servers" | "env", ..]
         | [
             "config" | "cluster" | "context",

@@ -122,18 +122,21 @@ fn advise_to_write<'a>(topic: &'a str, mut args: Vec<&'a str>, count: Option<&'a
     }
     let key = take_value(&mut args, &["--key", "-k"]);
     let value = take_value(&mut args, &VALUE_OPTIONS).or_else(|| key.and_then(|_| take_argument(&mut args)));
+    if is_tombstone && value.is_none() {
+        return Some(format!("use `{}`", produce(&["--key", key.unwrap_or("KEY"), "--tombstone"], &args)?));
+    }
     if value.is_some_and(|value| std::path::Path::new(value).is_file()) {
         return None;
     }
     let (line, options): (_, &[&str]) = match (key, value) {
-        (None, None) if !is_tombstone => {
+        (None, None) => {
             let command = produce(&[], &args)?;
             return Some(format!("records come from standard input: `seq {} | {command}`", count?));
         }
-        (_, None) if !is_tombstone => return None,
+        (_, None) => return None,
         (None, Some(value)) => (value.to_owned(), &[]),
-        (key, value) => {
-            (serde_json::json!({"key": key.unwrap_or("KEY"), "value": value}).to_string(), &["--json"])
+        (Some(key), Some(value)) => {
+            (serde_json::json!({"key": key, "value": value}).to_string(), &["--json"])
         }
     };
     let line = shell_word(&line);

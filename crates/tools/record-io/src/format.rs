@@ -7,6 +7,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use chrono::{DateTime, SecondsFormat};
 use cli_support::yaml::write_yaml_item;
 use common::PartitionId;
 use kafka_client::{Record, TopicPartition};
@@ -90,6 +91,7 @@ enum Part {
     Partition,
     Offset,
     Timestamp,
+    Date,
     Key,
     KeyBytes,
     Value,
@@ -100,9 +102,9 @@ enum Part {
 impl FromStr for Template {
     type Err = String;
 
-    /// Placeholders: `%t` topic, `%p` partition, `%o` offset, `%T` timestamp, `%k` key, `%K` key
-    /// size, `%s` value, `%S` value size, `%h` headers, `%%`. Escapes: `\n`, `\r`, `\t`, `\0`,
-    /// `\\`.
+    /// Placeholders: `%t` topic, `%p` partition, `%o` offset, `%T` timestamp, `%d` date and time,
+    /// `%k` key, `%K` key size, `%s` value, `%S` value size, `%h` headers, `%%`. Escapes: `\n`,
+    /// `\r`, `\t`, `\0`, `\\`.
     fn from_str(text: &str) -> Result<Self, String> {
         // `{{.Key}}` is a template of Go.
         if text.contains("{{.") || (!text.is_empty() && text.chars().all(char::is_alphabetic)) {
@@ -117,6 +119,7 @@ impl FromStr for Template {
                     Some('p') => Part::Partition,
                     Some('o') => Part::Offset,
                     Some('T') => Part::Timestamp,
+                    Some('d') => Part::Date,
                     Some('k') => Part::Key,
                     Some('K') => Part::KeyBytes,
                     Some('s' | 'v') => Part::Value,
@@ -126,7 +129,7 @@ impl FromStr for Template {
                     other => {
                         let other = other.map(String::from).unwrap_or_default();
                         return Err(format!(
-                            "unknown placeholder %{other}; expected %t %p %o %T %k %K %s %S %h %%"
+                            "unknown placeholder %{other}; expected %t %p %o %T %d %k %K %s %S %h %%"
                         ));
                     }
                 },
@@ -170,6 +173,10 @@ impl Template {
                 Part::Partition => write!(out, "{partition}")?,
                 Part::Offset => write!(out, "{}", record.offset)?,
                 Part::Timestamp => write!(out, "{}", record.timestamp_ms)?,
+                Part::Date => match DateTime::from_timestamp_millis(record.timestamp_ms) {
+                    Some(time) => write!(out, "{}", time.to_rfc3339_opts(SecondsFormat::Millis, true))?,
+                    None => write!(out, "{}", record.timestamp_ms)?,
+                },
                 Part::Key => out.write_all(decoded.bytes(RecordPart::Key).unwrap_or_default())?,
                 Part::KeyBytes => write!(out, "{}", record.key.unwrap_or_default().len())?,
                 Part::Value => out.write_all(decoded.bytes(RecordPart::Value).unwrap_or_default())?,
@@ -246,6 +253,7 @@ mod tests {
     #[test]
     fn templates_use_kcats_placeholders() {
         assert_eq!(format("%t-%p@%o %T [%k] %s\\t%S%%\\n", &record()), "t-3@7 5 [] v%k\t3%\n");
+        assert_eq!(format("%d", &record()), "1970-01-01T00:00:00.005Z");
         assert!("%x".parse::<Template>().is_err());
         assert!("json".parse::<Template>().unwrap_err().contains("--json"));
         assert!("100%".parse::<Template>().is_err());

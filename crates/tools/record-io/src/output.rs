@@ -1,12 +1,12 @@
 //! Filters records and prints them.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, BufWriter, StdoutLock, Write as _},
     sync::Arc,
 };
 
-use common::Offset;
+use common::{Offset, PartitionId};
 use kafka_client::{FetchedRecords, Record, TopicPartition};
 
 use crate::{
@@ -34,6 +34,9 @@ pub struct Selection {
     pub count_only: bool,
 }
 
+/// Keys as they are stored, each with a partition that has it.
+pub type StoredKeys = BTreeSet<(PartitionId, Vec<u8>)>;
+
 /// The text of the last record of each key. Like compaction, it treats each partition separately.
 type LatestRecords = BTreeMap<(Vec<u8>, TopicPartition), Vec<u8>>;
 
@@ -51,6 +54,8 @@ pub struct SelectedOutput<'a> {
     latest: Option<LatestRecords>,
     /// The number of selected records, if only this number is printed.
     counted: Option<u64>,
+    /// If set, it receives the keys of the selected records that have a value. Nothing is printed.
+    pub keys: Option<StoredKeys>,
     has_found: bool,
     has_rejected: bool,
 }
@@ -69,6 +74,7 @@ impl<'a> SelectedOutput<'a> {
             tail: tail.map(Tail::new),
             latest: latest_per_key.then(BTreeMap::new),
             counted: count_only.then_some(0),
+            keys: None,
             has_found: false,
             has_rejected: false,
         }
@@ -133,6 +139,10 @@ impl<'a> SelectedOutput<'a> {
             return Ok(());
         }
         self.has_found = true;
+        if let Some(keys) = &mut self.keys {
+            keys.extend(record.value.and(record.key).map(|key| (partition.partition, key.to_vec())));
+            return Ok(());
+        }
         if let Some(counted) = &mut self.counted {
             *counted += 1;
             return Ok(());

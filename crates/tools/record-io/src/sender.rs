@@ -1,20 +1,22 @@
 //! [`LineSender`]: the loop of `dmq produce`.
 
-use std::{fs::File, io, time::Duration};
+use std::{fs::File, io, time::Duration, vec};
 
 use cli_support::say;
 use common::PartitionId;
 use futures_util::future::LocalBoxFuture;
-use kafka_client::{Cluster, Delivery, NewRecord, ProduceError, Producer, RecordHeader};
+use kafka_client::{Cluster, Delivery, NewRecord, ProduceError, Producer, ProducerOptions, RecordHeader};
 use runtime::clock;
 use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
     deliveries::Deliveries,
     encoder::Encoder,
-    input::{InputOptions, ParsedRecord},
+    input::{DataForm, InputOptions, ParsedRecord},
     lines::read_lines,
+    output::StoredKeys,
     placement::{KeyPartitioner, Rotation, repartition},
+    schemas::RecordPart,
     send_error::SendError,
 };
 
@@ -28,6 +30,9 @@ pub struct SendPlan<'a> {
     pub is_one_record: bool,
     /// For records that have no key of their own.
     pub key: Option<&'a str>,
+    /// If set, no input is read, and each of these keys gets a tombstone. If there are none, `key`
+    /// gets one.
+    pub tombstones: Option<StoredKeys>,
     pub empty_as_null: bool,
     /// For records that have no timestamp of their own. The default is the current time.
     pub timestamp_ms: Option<i64>,
@@ -39,18 +44,43 @@ pub struct SendPlan<'a> {
     pub rate: Option<u32>,
 }
 
+enum RecordSource {
+    Lines(mpsc::Receiver<io::Result<Vec<u8>>>),
+    Tombstones(vec::IntoIter<ParsedRecord>),
+}
+
+impl RecordSource {
+    fn new(plan: &SendPlan<'_>, file: Option<File>) -> Self {
+        let Some(keys) = &plan.tombstones else { return Self::Lines(read_lines(file, plan.is_one_record)) };
+        let mut records = Vec::from_iter(keys.iter().map(|(partition, key)| ParsedRecord {
+            key: Some(key.clone()),
+            key_form: DataForm::Stored,
+            partition: Some(*partition),
+            ..ParsedRecord::default()
+        }));
+        if records.is_empty() {
+            records.push(ParsedRecord { key: plan.key.map(Vec::from), ..ParsedRecord::default() });
+        }
+        Self::Tombstones(records.into_iter())
+    }
+}
+
 /// Reads lines, and passes them to a producer as records.
 pub struct LineSender<'a> {
     plan: SendPlan<'a>,
     cluster: &'a Cluster,
     producer: &'a Producer,
-    lines: mpsc::Receiver<io::Result<Vec<u8>>>,
+    source: RecordSource,
     /// The record that waits for a missing schema.
     waiting: Option<ParsedRecord>,
     begun: Instant,
     rotation: Rotation,
     /// Whether an exported record had a partition that the topic lacks.
     has_moved: bool,
+    /// After a value with more bytes than this, the next line waits for all results.
+    sent_bytes_max: usize,
+    /// Whether a value without a schema was sent.
+    pub has_plain_value: bool,
     /// The last line that was read, counted from 1.
     pub line_number: u64,
     /// The key of the first tombstone for which the default partitioner chose the partition.
@@ -62,7 +92,7 @@ impl<'a> LineSender<'a> {
     /// Starts to read `file`, or standard input if it is `None`.
     pub fn new(plan: SendPlan<'a>, cluster: &'a Cluster, producer: &'a Producer, file: Option<File>) -> Self {
         Self {
-            lines: read_lines(file, plan.is_one_record),
+            source: RecordSource::new(&plan, file),
             plan,
             cluster,
             producer,
@@ -70,6 +100,8 @@ impl<'a> LineSender<'a> {
             begun: Instant::now(),
             rotation: Rotation::default(),
             has_moved: false,
+            sent_bytes_max: ProducerOptions::default().batch_bytes,
+            has_plain_value: false,
             line_number: 0,
             tombstone_key: None,
             deliveries: Deliveries::default(),
@@ -79,15 +111,7 @@ impl<'a> LineSender<'a> {
     /// Sends the remaining lines, and stops early if a delivery fails. Does not flush the producer.
     pub fn send_all<'b>(&'b mut self, encoder: &'b Encoder) -> LocalBoxFuture<'b, Result<(), SendError>> {
         Box::pin(async move {
-            while self.deliveries.failed == 0 {
-                let mut parsed = match self.waiting.take() {
-                    Some(parsed) => parsed,
-                    None => {
-                        let Some(line) = self.lines.recv().await else { break };
-                        self.line_number += 1;
-                        self.parse(&line.map_err(SendError::Read)?)?
-                    }
-                };
+            while let Some(mut parsed) = self.next_record().await? {
                 if let Err(error) = encoder.encode(&mut parsed) {
                     self.waiting = Some(parsed);
                     return Err(error);
@@ -96,16 +120,38 @@ impl<'a> LineSender<'a> {
                     let due = Duration::from_secs_f64((self.line_number - 1) as f64 / f64::from(rate));
                     tokio::time::sleep_until(self.begun + due).await;
                 }
+                self.deliveries.collect_results();
+                if self.deliveries.failed > 0 {
+                    break;
+                }
                 let partition = self.choose_partition(&parsed);
                 if partition.is_none() && self.tombstone_key.is_none() && parsed.value.is_none() {
                     self.tombstone_key.clone_from(&parsed.key);
                 }
                 let delivery = self.send(partition, &parsed).await.map_err(SendError::Produce)?;
                 self.deliveries.pending.push_back((self.line_number, delivery));
-                self.deliveries.collect_results();
+                self.has_plain_value = self.has_plain_value || has_plain_value(&parsed);
+                // The topic may refuse this size. A new maximum is rare, so waiting costs little.
+                let bytes = parsed.value.as_ref().map_or(0, Vec::len);
+                if bytes > self.sent_bytes_max {
+                    self.sent_bytes_max = bytes;
+                    self.producer.flush().await;
+                }
             }
             Ok(())
         })
+    }
+
+    async fn next_record(&mut self) -> Result<Option<ParsedRecord>, SendError> {
+        if self.waiting.is_some() {
+            return Ok(self.waiting.take());
+        }
+        self.line_number += 1;
+        let line = match &mut self.source {
+            RecordSource::Tombstones(records) => return Ok(records.next()),
+            RecordSource::Lines(lines) => lines.recv().await,
+        };
+        line.map(|line| self.parse(&line.map_err(SendError::Read)?)).transpose()
     }
 
     fn parse(&self, line: &[u8]) -> Result<ParsedRecord, SendError> {
@@ -159,4 +205,10 @@ impl<'a> LineSender<'a> {
         };
         self.producer.send(self.plan.topic, partition, &record).await
     }
+}
+
+/// A schema id is in a header, or follows the first byte, which is then 0 or 1.
+fn has_plain_value(record: &ParsedRecord) -> bool {
+    record.value.as_ref().is_some_and(|value| !matches!(value.first(), Some(0 | 1)))
+        && record.headers.iter().all(|(name, _)| name != RecordPart::Value.header())
 }

@@ -111,9 +111,10 @@ pub(crate) struct ConsumeCommand {
     /// Omit records of aborted transactions, and stop before the first open transaction
     #[arg(long, alias = "committed")]
     read_committed: bool,
-    /// Output format: %t topic, %p partition, %o offset, %T timestamp, %k key, %s value, %h headers
-    #[arg(long, value_name = "TEMPLATE", default_value = "%s\\n")]
-    format: Template,
+    /// Output format: %t topic, %p partition, %o offset, %T timestamp, %d date, %k key, %s value,
+    /// %h headers [default: the value; with --latest-per-key, also the key; with -o wide, all]
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<Template>,
     /// The same as `-o json`; `dmq produce --json` reads this format
     #[arg(long, conflicts_with = "format")]
     json: bool,
@@ -163,8 +164,14 @@ impl ConsumeCommand {
             find_named(&cluster, &self.topic).await?
         };
         let output = if self.json { Format::Json } else { connection.output };
+        let default = match output {
+            Format::Wide => "topic=%t partition=%p offset=%o time=%d key=%k headers=%h value=%s\n",
+            _ if self.latest_per_key => "%k\t%s\n",
+            _ => "%s\n",
+        };
+        let template = self.format.clone().map_or_else(|| default.parse(), Ok).map_err(Failure::usage)?;
         let format = match output {
-            Format::Table | Format::Wide => RecordFormat::Template(&self.format),
+            Format::Table | Format::Wide => RecordFormat::Template(&template),
             Format::Json => RecordFormat::Json,
             Format::Yaml => RecordFormat::Yaml,
         };

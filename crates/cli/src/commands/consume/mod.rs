@@ -7,6 +7,7 @@
 //! | `position` | parses the arguments `--from` and `--to` |
 //! | `filter` | the arguments `--grep` and `--where` |
 //! | `reader` | reads partitions from start to end offsets |
+//! | `key_lookup` | finds the partitions of a key, for `dmq produce --tombstone` |
 //! | `group` | reads as a member of a consumer group |
 //! | `printer` | passes fetched records to the crate `record-io`, which filters and prints them |
 //! | `pipe` | detects that the reader of standard output has exited |
@@ -14,6 +15,7 @@
 mod command;
 mod filter;
 mod group;
+mod key_lookup;
 mod pipe;
 mod position;
 mod printer;
@@ -22,5 +24,6 @@ mod topics;
 
 pub(crate) use command::ConsumeCommand;
 pub(crate) use filter::FilterArgs;
+pub(crate) use key_lookup::find_key;
 pub(crate) use position::parse_position;
 pub(crate) use printer::schema_resolver;

@@ -12,12 +12,15 @@ use std::{
 use clap::{Args, ValueEnum};
 use common::PartitionId;
 use explain::text::shell_word;
-use kafka_client::{ProduceError, Producer, ProducerOptions, producer::partition_of_key};
+use kafka_client::{
+    Cluster, ProduceError, Producer, ProducerOptions, cluster::TopicMetadata, producer::partition_of_key,
+};
 use operations::topics::lookup::find_topic;
 use record_io::{
     RECORD_BYTES_MAX,
-    deliveries::{Deliveries, Importance, PartitionSummary},
+    deliveries::{Deliveries, Importance, LineRanges, PartitionSummary},
     input::InputOptions,
+    output::StoredKeys,
     placement::{KeyPartitioner, partition_by_crc32},
     send_error::SendError,
     sender::{LineSender, SendPlan},
@@ -28,7 +31,10 @@ use tokio::time::Instant;
 
 use super::schemas::{SchemaLoader, SchemaOptions};
 use crate::{
-    commands::shared::time::{parse_time, parse_timeout},
+    commands::{
+        consume::{find_key, schema_resolver},
+        shared::time::{parse_time, parse_timeout},
+    },
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     kafka::{AcksArg, BootstrapArgs, CompressionArg},
@@ -43,6 +49,9 @@ const RETRY_REPORT_DELAY: Duration = Duration::from_secs(2);
 
 /// Number of bytes at the start of a file that decide whether it is binary.
 const BINARY_PROBE_BYTES: usize = 8192;
+
+/// Maximum number of ranges of lines in a message.
+const RANGES_SHOWN_MAX: usize = 50;
 
 /// Write each line of a file or of standard input as a record, and print the offsets
 #[derive(Debug, Args)]
@@ -73,6 +82,11 @@ pub(crate) struct ProduceCommand {
     /// Write the whole input as one record, including line feeds; it can be binary
     #[arg(long)]
     whole_file: bool,
+    /// Delete --key from a compacted topic: search the topic, and write a null value to each
+    /// partition that has the key. With --partition or --partitioner, do not search
+    #[arg(long, requires = "key")]
+    #[arg(conflicts_with_all = ["file", "whole_file", "schema", "json", "key_field", "key_separator"])]
+    tombstone: bool,
     /// Write an empty value as null: a tombstone, which deletes its key in a compacted topic
     #[arg(long)]
     empty_as_null: bool,
@@ -119,8 +133,9 @@ impl ProduceCommand {
             self.explain_file(failure.explain_denial(&format!("write to `{topic}`"), command))
         })?;
         let unverified = self.bootstrap.unverified(&cluster, connection);
-        let schemas = SchemaLoader::new(&self.schemas, connection, unverified).await?;
-        if input.is_terminal() {
+        let mut schemas = SchemaLoader::new(&self.schemas, connection, unverified).await?;
+        let tombstones = Box::pin(self.find_tombstones(&cluster, &topic, connection)).await?;
+        if input.is_terminal() && !self.tombstone {
             say!("each line that you type becomes a record; Ctrl-D ends the input");
         }
         let options = ProducerOptions {
@@ -144,6 +159,7 @@ impl ProduceCommand {
             },
             is_one_record: self.whole_file,
             key: self.key.as_deref(),
+            tombstones,
             empty_as_null: self.empty_as_null,
             timestamp_ms: self.timestamp,
             headers: &self.headers,
@@ -153,7 +169,7 @@ impl ProduceCommand {
         };
         let input_name = input.name();
         let mut sender = LineSender::new(plan, &cluster, &producer, input.into_file());
-        let produced = self.send_and_report(&input_name, schemas, &producer, &mut sender).await;
+        let produced = self.send_and_report(&input_name, &mut schemas, &producer, &mut sender).await;
         sender.deliveries.collect_results();
         let written = &sender.deliveries.written;
         let summary = Summary {
@@ -162,17 +178,50 @@ impl ProduceCommand {
             partitions: written.values().cloned().collect(),
         };
         connection.output.emit(&summary)?;
-        if let Some(key) = sender.tombstone_key.filter(|_| summary.records > 0 && partitions > 1) {
+        let may_miss_key = summary.records > 0 && partitions > 1 && !self.tombstone;
+        if let Some(key) = sender.tombstone_key.filter(|_| may_miss_key) {
             self.explain_tombstone(&key);
         }
         // A record with an unknown result matters more than a later line that was not sent.
-        check_deliveries(sender.deliveries).and(produced).map_err(|mut failure| {
+        let result = check_deliveries(&mut sender.deliveries).and(produced);
+        if sender.has_plain_value && summary.records > 0 {
+            schemas.warn_about_plain_values(&self.topic).await;
+        }
+        result.map_err(|mut failure| {
+            let Deliveries { written_lines, unknown_lines, .. } = &sender.deliveries;
             if summary.records > 0 {
-                let records = count(summary.records, "record");
-                failure.message += &format!("\n     stopped after writing {records} to `{}`", self.topic);
+                let (records, lines) = (count(summary.records, "record"), describe_lines(written_lines));
+                failure.message +=
+                    &format!("\n     stopped after writing {records} to `{}`: {lines}", self.topic);
+            }
+            if !unknown_lines.0.is_empty() {
+                failure.message +=
+                    &format!("\n     may have been written: {}", describe_lines(unknown_lines));
             }
             failure
         })
+    }
+
+    /// Finds the partitions for `--tombstone`. Returns `None` without this option.
+    async fn find_tombstones(
+        &self,
+        cluster: &Cluster,
+        topic: &TopicMetadata,
+        connection: &ConnectionArgs,
+    ) -> Result<Option<StoredKeys>, Failure> {
+        let Some(key) = self.key.as_ref().filter(|_| self.tombstone) else { return Ok(None) };
+        if self.partition.is_some() || self.partitioner.is_some() {
+            return Ok(Some(StoredKeys::new()));
+        }
+        let keys =
+            find_key(cluster, topic, key, schema_resolver(&self.bootstrap, cluster, connection)).await?;
+        if keys.is_empty() {
+            say!(
+                "`{}` has no value with the key `{key}`; writing to the key's default partition",
+                self.topic
+            );
+        }
+        Ok(Some(keys))
     }
 
     /// Warns that the key can be in another partition. Checking this would read the whole topic.
@@ -180,8 +229,7 @@ impl ProduceCommand {
         let key = str::from_utf8(key).ok().filter(|key| !key.contains(char::is_control)).unwrap_or("KEY");
         say!(
             "a tombstone deletes its key only in its own partition, and clients such as kcat choose other \
-             partitions\n     if `dmq consume {} --key {} --latest-per-key --json` still shows the key, \
-             repeat this command with --partitioner crc32, or with the key's --partition",
+             partitions\n     `dmq produce {} --key {} --tombstone` deletes a key in all partitions",
             self.topic,
             shell_word(key)
         );
@@ -191,7 +239,7 @@ impl ProduceCommand {
     fn refuse_binary(&self, input: &Input) -> Result<(), Failure> {
         let has_format =
             self.whole_file || self.json || self.key_field.is_some() || self.key_separator.is_some();
-        if has_format || !input.is_binary_file() {
+        if has_format || self.tombstone || !input.is_binary_file() {
             return Ok(());
         }
         Err(Failure::usage(format!(
@@ -216,7 +264,7 @@ impl ProduceCommand {
     async fn send_and_report(
         &self,
         input_name: &str,
-        schemas: SchemaLoader<'_>,
+        schemas: &mut SchemaLoader<'_>,
         producer: &Producer,
         sender: &mut LineSender<'_>,
     ) -> Result<(), Failure> {
@@ -238,7 +286,7 @@ impl ProduceCommand {
     async fn send_all(
         &self,
         input_name: &str,
-        mut schemas: SchemaLoader<'_>,
+        schemas: &mut SchemaLoader<'_>,
         sender: &mut LineSender<'_>,
     ) -> Result<(), Failure> {
         loop {
@@ -374,9 +422,19 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// Lists lines. If a partition fails, thousands of ranges are possible; they are saved in a file.
+fn describe_lines(lines: &LineRanges) -> String {
+    let save = || {
+        let mut file = tempfile::Builder::new().prefix("dmq-lines-").tempfile().ok()?;
+        file.write_all(format!("{lines}\n").as_bytes()).ok()?;
+        Some(format!("the lines listed in {}", file.keep().ok()?.1.display()))
+    };
+    (lines.0.len() > RANGES_SHOWN_MAX).then(save).flatten().unwrap_or_else(|| lines.to_string())
+}
+
 /// Returns the most important error of the records that were sent.
-fn check_deliveries(deliveries: Deliveries) -> Result<(), Failure> {
-    let Some((importance, line, error)) = deliveries.first_failure else { return Ok(()) };
+fn check_deliveries(deliveries: &mut Deliveries) -> Result<(), Failure> {
+    let Some((importance, line, error)) = deliveries.first_failure.take() else { return Ok(()) };
     // The broker begins the reason of a failed validation with the part of the record.
     let advice = match &error {
         ProduceError::Refused { topic, message: Some(reason), .. }

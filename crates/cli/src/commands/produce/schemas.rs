@@ -1,15 +1,23 @@
 //! Loads the schemas with which `dmq produce` encodes keys and values.
 
+use std::time::Duration;
+
 use clap::Args;
 use kafka_client::Cluster;
 use operations::schemas::registry::{Registry, VersionArg, name_version};
 use record_io::{
     encoder::{Encoder, LoadedVersion},
-    schemas::VersionName,
+    schemas::{RecordPart, VersionName},
 };
 use registry::VersionSelector;
 
-use crate::{connection::ConnectionArgs, exit::Failure};
+use crate::{connection::ConnectionArgs, exit::Failure, output::say};
+
+/// How long an optional request to the registry may delay the end of the command.
+const ADVICE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The same for named brokers. They can be Apache Kafka, which costs the whole time in each run.
+const UNVERIFIED_ADVICE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The options that select schemas.
 #[derive(Debug, Args)]
@@ -57,6 +65,22 @@ impl<'a> SchemaLoader<'a> {
             loader.load(named).await?;
         }
         Ok(loader)
+    }
+
+    /// Warns that `topic` has received values without a schema, if it has a subject for them.
+    pub(super) async fn warn_about_plain_values(&self, topic: &str) {
+        let Some(subject) = RecordPart::Value.subject(topic) else { return };
+        let versions = Box::pin(async {
+            let registry = Registry::find(self.connection, self.unverified.as_ref()).await.ok()??;
+            registry.numbers(&subject, false).await.ok()?.pop()
+        });
+        let timeout = if self.unverified.is_some() { UNVERIFIED_ADVICE_TIMEOUT } else { ADVICE_TIMEOUT };
+        if let Ok(Some(_)) = tokio::time::timeout(timeout, versions).await {
+            say!(
+                "warning: wrote values without a schema, which consumers that expect `{subject}` cannot \
+                 read\n     to encode them, add --schema {subject}"
+            );
+        }
     }
 
     pub(super) async fn load(&mut self, named: VersionName) -> Result<(), Failure> {

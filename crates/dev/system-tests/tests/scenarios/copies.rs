@@ -1,6 +1,6 @@
 //! Searches and copies of records, and the names and units in the commands around them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::PartitionId;
 use http_api::{AlterTopicRequest, CreateTopicRequest};
@@ -196,6 +196,44 @@ async fn an_incomplete_copy_names_exactly_the_rest() {
     run(&shell, &words("topic copy large packed --compression zstd")).await;
     run(&shell, &words("topic copy packed unpacked")).await;
     assert!(run(&shell, &["consume", "unpacked"]).await.stdout == lines);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn produce_names_the_lines_that_it_has_written() {
+    let (cluster, shell) = start().await;
+    // The first size is refused before the next line is sent, the second one only later.
+    for (topic, bytes) in [("stopped", 200_000), ("pipelined", 60_000)] {
+        create(&cluster, &shell, &format!("{topic} -p 3 -c max.message.bytes=50000")).await;
+        let line = |n| if n == 3 { "x".repeat(bytes) + "\n" } else { format!("{n}\n") };
+        std::fs::write(shell.directory().join("input"), (1..=300).map(line).collect::<String>()).unwrap();
+        let error = refused(&shell, &format!("produce {topic} --file input"), 1).await;
+        let listed = error.split_once(&format!("to `{topic}`: line")).map_or("", |(_, lines)| lines);
+        let ranges =
+            listed.split([',', ' ', 's', '\n']).filter(|range| !range.is_empty()).flat_map(|range| {
+                let (first, last) = range.split_once('-').unwrap_or((range, range));
+                first.parse::<u32>().unwrap()..=last.parse().unwrap()
+            });
+        let stored = run(&shell, &["consume", topic]).await.stdout;
+        let stored = BTreeSet::from_iter(stored.lines().map(|line| line.parse().unwrap()));
+        assert_eq!(BTreeSet::from_iter(ranges), stored, "{error}");
+        assert!(topic == "pipelined" || stored == [1, 2].into(), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tombstone_reaches_each_partition_that_has_the_key() {
+    let (cluster, shell) = start().await;
+    create(&cluster, &shell, "users -p 6 -c cleanup.policy=compact").await;
+    for (partition, line) in [(1, "ann:1"), (4, "ann:2"), (5, "bob:3")] {
+        shell.run_with_input(&words(&format!("produce users -K : -p {partition}")), line).await;
+    }
+    let written = run(&shell, &words("produce users --key ann --tombstone -o json")).await.json();
+    assert_eq!(written["records"], 2);
+    assert_eq!(run(&shell, &words("consume users --latest-per-key")).await.stdout, "bob\t3\n");
+    let wide = run(&shell, &words("consume users --key bob -o wide")).await.stdout;
+    assert!(wide.contains("partition=5 offset=0 time=20") && wide.contains("key=bob"), "{wide}");
+    let absent = run(&shell, &words("produce users --key eve --tombstone")).await.stderr;
+    assert!(absent.contains("no value with the key `eve`"), "{absent}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -277,6 +277,14 @@ async fn imports_are_registered_and_the_output_of_consume_is_input_for_produce()
     site.run("topic copy all selected --grep cents").await;
     assert_eq!(site.stored("selected").await, stored[..3]);
 
+    // The tombstone has the encoded key.
+    site.run("produce t0 --key k0 --tombstone").await;
+    assert_eq!(site.run("consume t0 --latest-per-key").await.stdout, "");
+    for (args, warns) in [("t0", true), ("t0 --empty-as-null", false), ("all", false)] {
+        let stderr = site.expect(0, &format!("produce {args}"), "\n").await.stderr;
+        assert_eq!(stderr.contains("add --schema t0-value"), warns, "{args}: {stderr}");
+    }
+
     // The registry does not have the changed import, so the command compares the schemas itself.
     site.write("money.avsc", &IMPORTING[0].1[0].1.replace("long", "boolean"));
     let changed = site.expect(1, "schema check t0-value order.avsc", "").await.stdout;
