@@ -1,29 +1,127 @@
-# Alert rules for Prometheus. `next` is the command that shows the details.
+# Alert rules for Prometheus. Most come from the list of problems that `dmq cluster status` shows.
+# `next` is the command that shows the details.
 groups:
   - name: distributedmq
     rules:
+      # A node that is cut off also reports problems. They count only while there is no controller.
+      - record: dmq:problem
+        expr: >-
+          max by (kind, subject, level, runbook) (
+            (dmq_problem and on (instance) kafka_brokers) or (dmq_problem unless on () kafka_brokers)
+          )
+
       - alert: NoController
         expr: absent(kafka_brokers)
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: The cluster has no controller. Topics and leaders cannot change.
-          next: dmq raft status
+          runbook: docs/operate/runbooks.md#no-controller
+          next: dmq cluster status
 
       - alert: PartitionsWithoutLeader
-        expr: max(kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        expr: dmq:problem{kind="NO_LEADER"}
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions have no leader. Clients cannot use them."
+          summary: "Partitions have no leader: {{ $labels.subject }}."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: WritesBlocked
+        expr: dmq:problem{kind="WRITES_BLOCKED"}
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Writes are blocked. They wait for {{ $labels.subject }}."
+          runbook: "{{ $labels.runbook }}"
           next: dmq cluster status
 
       - alert: WritesRefused
-        expr: sum(kafka_server_replicamanager_underminisrpartitioncount) > 0
+        expr: dmq:problem{kind="WRITES_REFUSED"}
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} partitions refuse writes with acks=all, because too few replicas are in sync."
+          summary: "Too few replicas are in sync, so writes are refused: {{ $labels.subject }}."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: WritesSlow
+        expr: dmq:problem{kind="WRITES_SLOW"}
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes to {{ $labels.subject }} are slow."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: ClientRefused
+        expr: dmq:problem{kind="CLIENT_REFUSED"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The requests of {{ $labels.subject }} keep failing."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: RecordsSkipped
+        expr: dmq:problem{kind="RECORDS_SKIPPED"}
+        labels: { severity: critical }
+        annotations:
+          summary: "Records were deleted before the group {{ $labels.subject }} read them."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: DiskWillFill
+        expr: dmq:problem{kind="DISK_FILLING"}
+        labels: { severity: warning }
+        annotations:
+          summary: "A disk of {{ $labels.subject }} will soon be full."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: ConsumerGroupBehind
+        expr: dmq:problem{kind=~"GROUP_BEHIND|TRANSACTION_OPEN"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subject }} has been behind for 10 minutes."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: UnderReplicated
+        expr: dmq:problem{kind="UNDER_REPLICATED"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Partitions have lacked a replica for 10 minutes."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: ClusterProblem
+        expr: dmq:problem{level="error", kind!~"NO_CONTROLLER|NO_LEADER|WRITES_BLOCKED|WRITES_REFUSED|WRITES_SLOW|CLIENT_REFUSED|RECORDS_SKIPPED|DISK_FILLING|GROUP_BEHIND|TRANSACTION_OPEN|UNDER_REPLICATED"}
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.kind }}: {{ $labels.subject }}."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: ClusterWarning
+        expr: dmq:problem{level="warning", kind!~"NO_CONTROLLER|NO_LEADER|WRITES_BLOCKED|WRITES_REFUSED|WRITES_SLOW|CLIENT_REFUSED|RECORDS_SKIPPED|DISK_FILLING|GROUP_BEHIND|TRANSACTION_OPEN|UNDER_REPLICATED"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.kind }}: {{ $labels.subject }}."
+          runbook: "{{ $labels.runbook }}"
+          next: dmq cluster status
+
+      - alert: ProblemsUnknown
+        expr: absent(dmq_problems)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No metadata node reports the problems of the cluster, so the alerts above cannot fire.
           next: dmq cluster status
 
       - alert: AcknowledgedRecordsMayBeLost
@@ -41,38 +139,6 @@ groups:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not respond."
           next: dmq cluster status
 
-      - alert: DatabaseUnavailable
-        expr: dmq_sql_available == 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "Metadata node {{ $labels.instance }} cannot use its database, and does not vote."
-          next: dmq cluster status
-
-      - alert: BrokerDemoted
-        expr: max(dmq_brokers_demoted) > 0
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $value }} brokers are slow or half connected."
-          next: dmq cluster status
-
-      - alert: UnderReplicated
-        expr: sum(kafka_server_replicamanager_underreplicatedpartitions) > 0
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $value }} partitions have lacked a replica for 10 minutes."
-          next: dmq cluster status
-
-      - alert: DiskFailed
-        expr: sum by (instance) (dmq_partitions_failed + dmq_partitions_fenced) > 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} have no working disk."
-          next: dmq broker list
-
       - alert: MemoryPoolExhausted
         expr: dmq_pool_waiting > 0
         for: 5m
@@ -81,35 +147,12 @@ groups:
           summary: "{{ $value }} requests on {{ $labels.instance }} wait for memory of {{ $labels.pool }}."
           next: dmq quota list
 
-      - alert: MemoryPoolRefuses
-        expr: increase(dmq_pool_refusals_total[5m]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "A user of {{ $labels.instance }} has reached its share of the pool {{ $labels.pool }}."
-          next: dmq cluster status
-
       - alert: CpuOverloaded
         expr: rate(dmq_cpu_paced_seconds_total[5m]) > 0.5
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} slows down a heavy user, because its cores are overloaded. The log event cpu.paced names the user."
           next: dmq quota list
-
-      - alert: ConsumerGroupBehind
-        expr: max by (consumergroup) (dmq_consumer_group_lag_seconds) > 300
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind."
-          next: dmq group describe {{ $labels.consumergroup }}
-
-      - alert: ConsumerLagUnknown
-        expr: dmq_consumer_groups_unmeasured > 0
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} cannot measure the lag of {{ $value }} groups."
-          next: dmq cluster status
 
       - alert: ConsumerGroupsUnavailable
         expr: sum(kafka_server_group_coordinator_metrics_num_partitions{state="failed"}) > 0
@@ -125,18 +168,3 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} evicts idle transactional ids. Reuse ids, or lower transactional.id.expiration.ms."
           next: dmq transaction list
-
-      - alert: ClocksDiffer
-        expr: dmq_broker_clock_confirmed == 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} deletes no records by time: its clock is wrong, or it was down for over an hour."
-          next: dmq doctor
-
-      - alert: CertificateExpires
-        expr: dmq_certificate_expires_seconds < 7 * 24 * 3600
-        labels: { severity: warning }
-        annotations:
-          summary: "The certificate {{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          next: dmq cert --help

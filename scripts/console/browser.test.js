@@ -68,6 +68,13 @@ test('the first record is produced from the page', async () => {
   await page.goto('/');
   await headline(/^Your cluster is ready for its first record/);
   await checkPage(page, 'the first page');
+  assert.equal(
+    await page
+      .locator('.rail')
+      .getByRole('link', { name: /Jobs|Moves|Mirrors|Users/ })
+      .count(),
+    0,
+  );
   await button('Produce').click();
   await page.waitForURL('/topics/orders');
   const panel = page.getByRole('complementary', { name: 'Record' });
@@ -119,7 +126,12 @@ test('records are found by a condition', async () => {
   await page.getByLabel('Text in the value, or a condition').fill('value.total>100');
   await button('Search').click();
   await page.getByText(/Searched (\d+) of \1 offsets .*, 1 match/).waitFor();
-  await row('250').waitFor();
+  await row('250').getByRole('cell', { name: '250', exact: true }).waitFor();
+  await button('Columns').click();
+  await page.getByLabel('value.total').check();
+  await checkPage(page, 'columns');
+  await page.reload();
+  await page.getByRole('cell', { name: '99', exact: true }).waitFor();
 });
 
 test('all actions work with the keyboard', async () => {
@@ -165,7 +177,11 @@ test('a stuck consumer group is explained', async t => {
   join();
   await page.goto('/');
   await page.getByRole('link', { name: 'Why?' }).click();
-  await headline(/^billing is 1\d min behind \(\d records?\) because .*waiting for member/);
+  await headline(/^billing is 1\d min behind \(\d records?\)/);
+  await page
+    .getByText(/waiting for member/)
+    .first()
+    .waitFor();
   assert.equal((await call('/api/v1/groups/billing?explain')).explanation.healthy, false);
   // The session of the first member ends after 45 s, so the slow checks come last.
   await checkPage(page, 'a group that is behind');
@@ -250,11 +266,51 @@ test('the timeline shows the cluster before a change', async () => {
 test('the page of a broker shows whether it can be stopped', async () => {
   await page.goto('/brokers/102');
   await headline('Broker 102 can be stopped now.');
-  await until('/api/v1/metadata/brokers/102?explain', it => it.brokerId === 102 && it.explanation.stop.canStop);
+  await until(
+    '/api/v1/metadata/brokers/102?explain',
+    it => it.brokerId === 102 && it.explanation.stop.answer === 'YES',
+  );
   await until(
     '/api/v1/metadata/cluster?explain',
     it => it.brokers.length === 3 && it.explanation.text.includes('loss of any one process'),
   );
+});
+
+test('brokers show the parts of a write, their links, and internal replicas on request', async () => {
+  await needBilling();
+  await page.goto('/brokers');
+  await row(/follower 10\d.*≤ [\d.]+ ms/s).waitFor();
+  await page
+    .locator('.links td', { hasText: /[\d.]+ ms/ })
+    .first()
+    .waitFor();
+  await page.locator('.loom').getByText('orders').waitFor();
+  assert.equal(await page.locator('.loom').getByText('__consumer_offsets').count(), 0);
+  await page.getByLabel('Show internal topics').check();
+  await page.locator('.loom').getByText('__consumer_offsets').waitFor();
+});
+
+test('causes, outages, slow links and refused clients fit on all screens', async () => {
+  const { overview, responses } = await import('../../crates/tools/console/tests/pages/examples.js');
+  await page.route('/api/v1/live', () => {});
+  for (const [path, json] of [
+    ['/api/v1/overview', overview],
+    ...responses.filter(([path]) => /connections|billing/.test(path)),
+  ])
+    await page.route(path, route => route.fulfill({ json }));
+  await page.goto('/');
+  for (const [path, text] of [
+    ['/', 'with an outage'],
+    ['/brokers', '10 % lost'],
+    ['/clients', 'Refused 120 times'],
+    ['/groups/billing', 'Skip this record…'],
+  ]) {
+    await visit(path);
+    await page.getByText(text).waitFor();
+    await checkPage(page, path);
+  }
+  await button('Skip this record…').click();
+  await page.getByText('dmq group reset billing --to offset=91 --topic orders:1').waitFor();
 });
 
 test('a drill has a verdict', async () => {
@@ -307,6 +363,7 @@ test('dead jobs run again after a dry run', async () => {
   await call('/api/v1/queues/mail/fail', { lease, error: 'no disk space', dead: true });
   await page.goto('/jobs');
   await headline('1 dead job in 1 queue.');
+  await until('/api/v1/overview', it => it.features.jobs && !it.features.moves);
   await page.getByRole('link', { name: 'mail', exact: true }).click();
   await page.getByRole('link', { name: /^Dead/ }).click();
   await row('no disk space').waitFor();
@@ -331,7 +388,8 @@ test('the pages about access explain how to turn on security', async () => {
 
 test('a counter is changed from the page', async () => {
   await call('/api/v1/kv/keys/visits', { add: 41 });
-  await page.goto('/keys');
+  await page.goto('/');
+  await page.locator('.rail').getByRole('link', { name: 'Keys' }).click();
   await row('visits').getByRole('button', { name: 'Add…' }).click();
   await button('Add').click();
   await page.getByText('visits is 42.').waitFor();

@@ -51,8 +51,9 @@ async function main() {
     await page.locator('.login input[type=password]').fill(DMQ_PASSWORD);
     await page.keyboard.press('Enter');
   }
-  await page.locator('.rail').waitFor();
-  const sections = await links(page, '.rail li a');
+  await page.locator('.rail .all').click();
+  const sections = await links(page, '.menu li a');
+  await page.keyboard.press('Escape');
   // The loop also visits the paths that it adds.
   const paths = new Set(wanted.length ? wanted : sections);
   for (const path of paths) {

@@ -136,7 +136,8 @@ impl Broker {
             DataPlane::start(&settings, &data_dirs, incarnation_id, tasks, &http, &image, handle).await?;
         let kafka_ports = data_plane.kafka_ports();
         let rest = http_server(&settings, &image);
-        let monitor = BrokerMonitor::new(link.metrics().clone(), &data_plane, &rest);
+        let quorum = (http.clone(), settings.metadata_nodes.clone());
+        let monitor = BrokerMonitor::new(link.metrics().clone(), &data_plane, &rest, quorum, tasks);
         let directory = data_dir.id;
         let context =
             rest_context(&settings, tasks, &http, &data_plane, (incarnation_id, directory), monitor);
@@ -220,16 +221,18 @@ fn rest_context(
 ) -> Arc<Context> {
     let services = data_plane.services.clone();
     let image = Arc::clone(services.partitions.services().config().image());
-    let group_service = GroupService::new(
+    let group_service = Arc::new(GroupService::new(
         services.groups.clone(),
         Arc::clone(&services.shares),
         Arc::clone(&data_plane.records),
         Arc::clone(&data_plane.schema_cache),
         Arc::clone(&services.quotas),
+        Arc::clone(&services.activity),
         tasks.clone(),
-    );
+    ));
+    group_service.start_watching(services.authorizer.own_permissions());
     Arc::new(Context {
-        group_service: Arc::new(group_service),
+        group_service,
         audit: audit::start(settings, tasks, http, &image, &services.link, data_plane),
         kv: KvGateway::new(&settings.metadata_nodes, http, &services.link),
         broker_id: settings.broker_id,

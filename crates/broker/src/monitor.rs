@@ -4,19 +4,32 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use group_service::GroupMetrics;
-use http_api::Check;
+use http_api::{
+    Check,
+    evidence::{BrokerReport, SilentNodes, WriteReport},
+};
 use http_server::HttpServer;
 use kafka_server::Server;
+use metadata_client::{HttpClient, survey};
 use queues::JobMetrics;
+use record_service::connections::local_report;
 use replica_manager::{PartitionCollector, disk_space::total_space, replication::ReplicationMetrics};
 use rest_gateway::{Context, Monitor};
 use runtime::{
+    Tasks,
     budget::PoolCollector,
     lock::abort_if_poisoned,
     metrics::{Scrape, scrape_process},
 };
 
-use crate::{controller_link::LinkMetrics, data_plane::DataPlane, health::HealthSource, metrics, readiness};
+use crate::{
+    controller_link::LinkMetrics, data_plane::DataPlane, health::HealthSource, limits::LimitWatch, metrics,
+    readiness,
+};
+
+/// The number of job queues whose problem is explained in a report, and of those that are named.
+const QUEUES_LISTED: usize = 5;
+const OTHER_QUEUES_MAX: usize = 5_000;
 
 /// The sources of metrics that are not part of the [`Context`].
 #[derive(Debug)]
@@ -25,7 +38,10 @@ pub(crate) struct BrokerMonitor {
     kafka: Arc<Server>,
     replication: ReplicationMetrics,
     health: HealthSource,
-    pools: PoolCollector,
+    pools: Arc<PoolCollector>,
+    limits: LimitWatch,
+    /// A client, and the URLs of the metadata nodes.
+    quorum: (HttpClient, Vec<String>),
     groups: GroupMetrics,
     jobs: JobMetrics,
     /// The free space and the size of the disks when they last responded, in bytes.
@@ -33,12 +49,21 @@ pub(crate) struct BrokerMonitor {
 }
 
 impl BrokerMonitor {
-    pub(crate) fn new(link: LinkMetrics, data_plane: &DataPlane, rest: &HttpServer) -> Self {
+    pub(crate) fn new(
+        link: LinkMetrics,
+        data_plane: &DataPlane,
+        rest: &HttpServer,
+        quorum: (HttpClient, Vec<String>),
+        tasks: &Tasks,
+    ) -> Self {
         let mut pools = PoolCollector::default();
         data_plane.report_pools(&mut pools);
         rest.report_pools(&mut pools);
+        let pools = Arc::new(pools);
         Self {
+            limits: LimitWatch::start(tasks, Arc::clone(&pools)),
             link,
+            quorum,
             kafka: Arc::clone(&data_plane.server),
             replication: data_plane.replication.clone(),
             health: data_plane.health.clone(),
@@ -74,6 +99,37 @@ impl BrokerMonitor {
 impl Monitor for BrokerMonitor {
     fn checks<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<Check>> {
         Box::pin(readiness::run_checks(context))
+    }
+
+    fn report<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, BrokerReport> {
+        Box::pin(async move {
+            let (mut checks, mut groups, mut queues) = tokio::join!(
+                readiness::run_checks(context),
+                context.group_service.report(),
+                queues::api::catalog::find_problems(&context.jobs),
+            );
+            let unlisted = queues.split_off(queues.len().min(QUEUES_LISTED));
+            groups.problems.extend(queues);
+            groups.others.extend(unlisted.into_iter().filter_map(|it| it.resource).take(OTHER_QUEUES_MAX));
+            checks.retain(Check::has_problem);
+            let (mean_us, slow_for_ms) = context.activity.write_times.read();
+            let waiting = context.partitions.waiting_writes(context.broker_id);
+            BrokerReport {
+                checks,
+                health: self.health.for_heartbeat(),
+                writes: WriteReport { mean_us, slow_for_ms, waiting },
+                limits: self.limits.reached(&context.activity),
+                clients: local_report(context.broker_id, &context.activity).clients,
+                groups,
+                replication_factors: explain::replication_factors(
+                    context.partitions.services().config().startup().values(),
+                ),
+            }
+        })
+    }
+
+    fn probe_quorum(&self) -> BoxFuture<'_, SilentNodes> {
+        Box::pin(survey::silent_nodes(&self.quorum.0, self.quorum.1.clone()))
     }
 
     fn refresh<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, ()> {

@@ -124,7 +124,7 @@ impl Metrics {
     }
 
     /// Returns the text of `GET /metrics`.
-    pub(crate) fn encode(&self, consensus: &Consensus, store: &Store) -> String {
+    pub(crate) fn scrape(&self, consensus: &Consensus, store: &Store) -> Scrape {
         let mut scrape = scrape_process();
         scrape.recorded(
             "dmq_request_duration_seconds",
@@ -139,7 +139,7 @@ impl Metrics {
         if let Some(pools) = self.pools.get() {
             pools.write_metrics(&mut scrape);
         }
-        scrape.finish()
+        scrape
     }
 }
 

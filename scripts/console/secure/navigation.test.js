@@ -26,14 +26,15 @@ test('a user logs in and out on a phone', async () => {
   await button('Log in').waitFor();
 });
 
-test('the menu of a phone has all pages of the sidebar, and the console serves them', async () => {
+test('the menu of a phone has all pages, and the console serves them', async () => {
   const page = await logIn(ADMIN);
   const paths = selector => page.locator(`${selector} li a`).evaluateAll(links => links.map(link => link.pathname));
-  const all = await paths('.rail');
-  for (const path of all) assert.equal((await page.request.get(path)).status(), 200, path);
+  const listed = await paths('.rail');
   await page.setViewportSize(PHONE);
   await button('More').click();
-  assert.deepEqual(await paths('.menu'), all);
+  const all = await paths('.menu');
+  for (const path of ['/users', '/mirrors', ...listed]) assert.ok(all.includes(path), path);
+  for (const path of all) assert.equal((await page.request.get(path)).status(), 200, path);
   await checkPage(page, 'menu');
   await page.getByRole('dialog').getByRole('link', { name: 'Quorum' }).click();
   await page.waitForURL('/quorum');

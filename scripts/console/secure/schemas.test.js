@@ -13,6 +13,7 @@ const {
   logIn,
   refusal,
   row,
+  runFormCommand,
   runPageCommand,
   settle,
   until,
@@ -93,6 +94,45 @@ test('records are decoded and searched as JSON, or shown as bytes with the reaso
 
   await page.locator('.answer').getByRole('link', { name: SUBJECT }).click();
   await headline(`${SUBJECT} has 1 version.`);
+});
+
+test('a version is registered from the page, and new records use it', async () => {
+  const topic = 'schemas-form';
+  await register(`${topic}-key`, 'string');
+  await register(`${topic}-value`, order(2));
+  dmq(['topic', 'create', topic, '-p', '1']);
+  await settle();
+  const page = await logIn(ADMIN, pageOf(`${topic}-value`));
+  const form = page.getByRole('dialog');
+  const edit = field =>
+    form.getByLabel('Avro schema').fill(JSON.stringify(order(2, { name: 'note', type: 'string', ...field })));
+  await button('New version…').click();
+  await edit({});
+  await form.getByText('This schema is not compatible').waitFor();
+  await checkPage(page, 'an incompatible version');
+  await edit({ default: '' });
+  await form.getByText('This schema is compatible').waitFor();
+  await button('Register').click();
+  await headline(`${topic}-value has 2 versions.`);
+
+  await visit(`/topics/${topic}`);
+  await button('Produce a record…').click();
+  await form.getByText(`latest version of ${topic}-key and ${topic}-value`).waitFor();
+  await form.getByLabel('Key').fill('ann');
+  await form.getByLabel('Value').fill('{"id": 9007199254740993,\n"total": "1.50"}');
+  await checkPage(page, 'produce with a schema');
+  await runFormCommand(page, 'dmq');
+  await runFormCommand(page, 'curl');
+  await button('Produce').click();
+  await page.getByText(`Written to ${topic}, partition 0, offset 2.`).waitFor();
+  const lines = dmq(['consume', topic, '--json']).trim().split('\n');
+  assert.deepEqual(
+    lines.map(JSON.parse).map(it => [it.key, it.keySchema.version, it.valueSchema.version]),
+    Array(3).fill(['ann', 1, 2]),
+  );
+  assert.ok(lines.every(line => line.includes('9007199254740993')));
+  await row('"note":""').waitFor();
+  assert.equal(await page.getByRole('columnheader', { name: 'Schema' }).count(), 0);
 });
 
 /** sr#1446, sr#1874: subjects with a slash. */

@@ -73,7 +73,7 @@ test('the search finds everything that has a name, and reads nothing before it o
       performance
         .getEntriesByType('resource')
         .map(it => it.name)
-        .filter(url => /\/api\/v1\/(metadata\/(users|quotas|deleted-topics)|kv\/keys|settings)/.test(url)),
+        .filter(url => /\/api\/v1\/(metadata\/(users|quotas|deleted-topics)|kv\/keys\?limit|settings)/.test(url)),
     ),
     [],
   );

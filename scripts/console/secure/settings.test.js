@@ -93,8 +93,8 @@ test('a deleted topic is restored, and another is purged after its name is typed
     dmq(['topic', 'delete', name]);
   }
   await settle();
-  const page = await logIn(ADMIN, '/deleted-topics?filter=deleted-');
-  await headline(/deleted topics can be restored/);
+  const page = await logIn(ADMIN, '/topics?filter=deleted-');
+  await page.getByRole('heading', { name: '2 deleted topics can be restored' }).waitFor();
   await checkPage(page, 'deleted topics');
   await row('deleted-kept').getByRole('button', { name: 'Restore…' }).click();
   await page.getByRole('dialog').getByRole('textbox').fill('deleted-renamed');
@@ -111,7 +111,7 @@ test('a deleted topic is restored, and another is purged after its name is typed
 
 test('a user without permissions learns which ones are missing', async () => {
   const page = await logIn(GUEST, '/settings');
-  for (const path of ['/settings', '/deleted-topics', '/timeline']) {
+  for (const path of ['/settings', '/timeline']) {
     await visit(path);
     await refusal(page, GUEST);
     await checkPage(page, `${path} as a guest`);

@@ -2,82 +2,108 @@
 
 use common::{BrokerStatus, TopicSummary};
 use http_api::ClusterImage;
-use serde::Serialize;
 
 use crate::{
-    ClusterObservation, Problem, ProblemKind, Severity, StopCheck,
-    observation::is_complete,
-    partitions::blocked_writes,
-    text::{NAMES_MAX, count, names},
+    Answer, ClusterObservation, Problem, ProblemKind, Severity,
+    quorum::controller,
+    text::{NAMES_MAX, count, duration, names},
+    writes,
 };
 
-/// The state of a cluster: a headline and a sentence with its consequence.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Answer {
-    /// The highest severity of all problems. `None` if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub severity: Option<Severity>,
-    /// The headline.
-    pub text: String,
-    /// Describes the replicas and which failures the cluster can tolerate.
-    pub detail: String,
-}
+/// The errors that can affect clients although no write waits.
+const AFFECT_CLIENTS: [ProblemKind; 4] = [
+    ProblemKind::BrokerSlow,
+    ProblemKind::BrokerImpaired,
+    ProblemKind::CertificateExpires,
+    ProblemKind::DiskFull,
+];
 
-/// Summarizes the problems and the [`stop_checks`](crate::stop_checks) of a cluster.
-pub fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], stops: &[StopCheck]) -> Answer {
+const INTERRUPT_WRITES: [ProblemKind; 3] =
+    [ProblemKind::NoLeader, ProblemKind::WritesBlocked, ProblemKind::WritesRefused];
+
+/// Summarizes the problems. Some writes or changes would fail without the processes in `needed`.
+pub(crate) fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], needed: &[String]) -> Answer {
     let severity = problems.iter().map(|problem| problem.severity).min();
+    let unhealthy = |text: &str, detail: &str| Answer {
+        healthy: false,
+        severity: severity.or(Some(Severity::Warning)),
+        text: text.to_owned(),
+        detail: detail.to_owned(),
+    };
     if cluster.nodes.iter().all(|node| node.response.is_err()) {
         let is_waiting = cluster.nodes.iter().any(|node| node.is_waiting);
         let works = if is_waiting { "has opened its database" } else { "responds" };
-        return Answer {
-            severity,
-            text: format!("No metadata node {works}, so the state of the cluster is unknown."),
-            detail: "Partitions remain available while all their in-sync replicas are running.".to_owned(),
-        };
+        return unhealthy(
+            &format!("No metadata node {works}, so the state of the cluster is unknown."),
+            "Partitions remain available while all their in-sync replicas are running.",
+        );
     }
     if !cluster.has_metadata() {
-        return Answer {
-            severity: severity.or(Some(Severity::Warning)),
-            text: "The state of the brokers and topics is unknown.".to_owned(),
-            detail: "No metadata node has returned it yet.".to_owned(),
-        };
+        return unhealthy(
+            "The state of the brokers and topics is unknown.",
+            "No metadata node has returned it yet.",
+        );
     }
-    if cluster.image.brokers.iter().all(|broker| broker.status == BrokerStatus::Offline) {
-        return Answer {
-            severity,
-            text: "No broker is running.".to_owned(),
-            detail: "Clients can neither read nor write.".to_owned(),
-        };
+    let is_running = cluster.reports.values().any(Result::is_ok);
+    if !is_running && cluster.image.brokers.iter().all(|broker| broker.status == BrokerStatus::Offline) {
+        return unhealthy("No broker is running.", "Clients can neither read nor write.");
     }
-    let detail = if blocked_writes(cluster).is_some() {
-        "There is no controller, so brokers that are down cannot be replaced.".to_owned()
-    } else if is_complete(cluster.image) {
-        format!("{} {}", replicas(cluster.image), tolerance(stops))
-    } else {
+    let is_silent = |it: &&Problem| it.kind == ProblemKind::BrokerUnreachable;
+    let silent: Vec<&str> = problems.iter().filter(is_silent).map(|it| it.subject.as_str()).collect();
+    let detail = if controller(cluster.nodes).is_none() {
+        "Without a controller, nothing can be changed, and brokers that fail cannot be replaced.".to_owned()
+    } else if !cluster.has_all_topics {
         "This covers only the topics that you may see, so it is unknown which brokers can be stopped."
             .to_owned()
+    } else if !silent.is_empty() {
+        format!("The writes, clients and groups of {} are not included.", names(&silent))
+    } else if needed.is_empty() && problems.iter().any(|it| INTERRUPT_WRITES.contains(&it.kind)) {
+        replicas(cluster.image)
+    } else {
+        format!("{} {}", replicas(cluster.image), tolerance(needed))
     };
-    Answer { severity, text: headline(problems), detail }
+    let healthy = silent.is_empty() && severity != Some(Severity::Error);
+    Answer { healthy, severity, text: headline(cluster, problems, &silent), detail }
 }
 
-fn headline(problems: &[Problem]) -> String {
-    let has = |kind: ProblemKind| problems.iter().any(|problem| problem.kind == kind);
-    let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
+fn headline(cluster: &ClusterObservation<'_>, problems: &[Problem], silent: &[&str]) -> String {
+    let of_kind = |kind: ProblemKind| problems.iter().filter(move |problem| problem.kind == kind);
+    let has = |kind| of_kind(kind).next().is_some();
+    if has(ProblemKind::NoLeader) && cluster.running_offline().any(|(_, it)| it.writes.mean_us.is_some()) {
+        return "Some partitions have no leader, although OFFLINE brokers have just served writes."
+            .to_owned();
+    }
     if has(ProblemKind::NoLeader) {
         return "Some partitions are not available.".to_owned();
+    }
+    if has(ProblemKind::WritesBlocked) {
+        let partitions = of_kind(ProblemKind::WritesBlocked).filter_map(|it| it.value).max().unwrap_or(0);
+        return format!("Writes are blocked in at least {}.", count(partitions, "partition"));
     }
     if has(ProblemKind::WritesRefused) {
         return "Some topics refuse writes.".to_owned();
     }
-    if has(ProblemKind::NoController) {
-        return "There is no controller. Clients can read and write, but nothing can be changed.".to_owned();
+    if !silent.is_empty() {
+        return format!("The state of {} is unknown.", names(silent));
     }
-    if errors > 0 {
+    if let Some(ms) = of_kind(ProblemKind::WritesSlow).find_map(|problem| problem.value) {
+        return format!(
+            "Writes are slow: they take {}.",
+            if ms < 1_000 { format!("{ms} ms") } else { duration(ms) }
+        );
+    }
+    if has(ProblemKind::NoController) {
+        return format!("There is no controller. {}", writes::describe(cluster));
+    }
+    if problems.iter().any(|problem| problem.severity == Severity::Error) {
         return degraded(problems);
     }
-    let groups = problems.iter().filter(|problem| problem.kind == ProblemKind::GroupBehind).count();
-    match (problems.len(), groups) {
+    let refused: Vec<&str> = of_kind(ProblemKind::ClientRefused).map(|it| it.subject.as_str()).collect();
+    if let Some(first) = refused.first() {
+        let clients = if refused.iter().all(|it| it == first) { first } else { "several clients" };
+        return format!("The cluster works, but keeps refusing {clients}.");
+    }
+    match (problems.len(), of_kind(ProblemKind::GroupBehind).count()) {
         (0, _) => "Healthy.".to_owned(),
         (1, 1) => "Healthy. One consumer group is behind.".to_owned(),
         (all, groups) if all == groups => "Healthy. Several consumer groups are behind.".to_owned(),
@@ -97,7 +123,9 @@ fn degraded(problems: &[Problem]) -> String {
     if (1..=NAMES_MAX).contains(&gone.len()) {
         return format!("The cluster works without {}.", names(&gone));
     }
-    "The cluster works, but needs attention.".to_owned()
+    let is_harmless = |it: &Problem| it.severity == Severity::Warning || !AFFECT_CLIENTS.contains(&it.kind);
+    let text = if problems.iter().all(is_harmless) { "works, but needs" } else { "needs" };
+    format!("The cluster {text} attention.")
 }
 
 fn replicas(image: &ClusterImage) -> String {
@@ -111,11 +139,9 @@ fn replicas(image: &ClusterImage) -> String {
 
 /// Describes which failures the cluster can tolerate. Unresponsive processes are ignored, because
 /// they are already reported as problems.
-fn tolerance(stops: &[StopCheck]) -> String {
-    let needed: Vec<String> =
-        stops.iter().filter(|check| check.is_needed).map(|check| check.process.clone()).collect();
+fn tolerance(needed: &[String]) -> String {
     if needed.is_empty() {
         return "The cluster tolerates the loss of any one process.".to_owned();
     }
-    format!("It needs {} to accept all writes and changes.", names(&needed))
+    format!("It needs {} to accept all writes and changes.", names(needed))
 }

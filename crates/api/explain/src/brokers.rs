@@ -1,15 +1,21 @@
 //! Brokers that are offline, cannot be reached, or report a failed readiness check.
 
-use std::collections::BTreeMap;
-
 use common::{BrokerId, BrokerStatus, Demotion, DemotionCause};
-use http_api::{BrokerInfo, Check, Readiness};
+use http_api::{
+    BrokerInfo, Check,
+    evidence::{BrokerReport, ReachedLimit},
+};
+use metadata_core::health::BrokerCondition;
 
 use crate::{
-    Problem, ProblemKind, disk,
-    problem::shorten,
-    text::{are, count, duration, show_readiness, start_broker},
+    ClusterObservation, Problem, ProblemKind, Severity, disk,
+    finding::{Component, Finding, shorten},
+    quorum::controller,
+    text::{are, count, duration, printable, show_readiness, start_broker},
 };
+
+/// A symptom that has lasted this long is a problem, even if the broker is not demoted for it.
+const SYMPTOM_MS: u64 = 5_000;
 
 /// Name of the clock readiness check.
 const CLOCK_CHECK: &str = "clock";
@@ -32,53 +38,139 @@ const CONTROLLER_CHECK: &str = "controller";
 /// Names of the checks that fail if the controller refuses a new or a running broker.
 const SESSION_CHECKS: [&str; 2] = ["registration", "heartbeat"];
 
+/// Name of the check that fails while a broker cannot pull the metadata.
+const METADATA_CHECK: &str = "metadata";
+
 /// Name of the check that repeats the demotion in the metadata.
 const DEMOTION_CHECK: &str = "demotion";
 
 /// Name of the certificate readiness check.
 const CERTIFICATES_CHECK: &str = "certificates";
 
-pub(crate) fn problems(
-    brokers: &[BrokerInfo],
-    readiness: &BTreeMap<BrokerId, Result<Readiness, String>>,
-    reports_link: bool,
-    now_ms: u64,
-) -> Vec<Problem> {
-    if brokers.is_empty() {
-        let text = "no broker is registered, so the cluster cannot store records".to_owned();
+pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
+    let brokers = &cluster.image.brokers;
+    if brokers.is_empty() && cluster.has_metadata() {
+        let text = "no broker is registered, so the cluster cannot store records";
         let start = "dmq broker --id ID   # for each broker in services.json".to_owned();
-        return vec![
-            Problem::new(ProblemKind::BrokerOffline, "brokers".to_owned(), text).with_commands([start]),
-        ];
+        return vec![Problem::new(ProblemKind::BrokerOffline, "brokers", text).with_commands([start]).into()];
     }
     let with_status = |status: BrokerStatus| brokers.iter().filter(move |broker| broker.status == status);
-    let offline = with_status(BrokerStatus::Offline)
-        .map(|broker| {
-            let readiness = readiness.get(&broker.broker_id).and_then(|it| it.as_ref().ok());
-            readiness.and_then(|it| without_controller(broker, it)).unwrap_or_else(|| offline(broker, now_ms))
-        })
-        .collect();
-    let mut problems = shorten(offline, |others| {
+    let report_of = |broker: &BrokerInfo| cluster.reports.get(&broker.broker_id);
+    let offline = with_status(BrokerStatus::Offline).map(|broker| match report_of(broker) {
+        Some(Ok(report)) => cause(broker, without_session(broker, report)),
+        _ => cause(broker, offline(broker, cluster.now_ms)),
+    });
+    let mut findings = shorten(offline.collect(), |others| {
         let brokers = count(others.len(), "more broker");
         let text = format!("{brokers} {} OFFLINE", are(others.len()));
         Problem::new(ProblemKind::BrokerOffline, brokers, text).with_commands(["dmq broker list".to_owned()])
     });
-    problems.extend(with_status(BrokerStatus::Draining).map(draining));
+    findings.extend(with_status(BrokerStatus::Draining).map(|broker| cause(broker, draining(broker))));
+    // Without a controller, these checks would only repeat the problems of the quorum. With one,
+    // a broker is OFFLINE as soon as its heartbeats have failed for longer than an election.
+    let has_controller = controller(cluster.nodes).is_some();
     for broker in with_status(BrokerStatus::Online) {
-        problems.extend(demoted(broker));
-        match readiness.get(&broker.broker_id) {
-            Some(Ok(readiness)) => {
-                // Without a controller, these checks would only repeat the problems of the quorum.
-                let is_of_link = |name| name == CONTROLLER_CHECK || SESSION_CHECKS.contains(&name);
-                let checks =
-                    readiness.checks.iter().filter(|check| reports_link || !is_of_link(check.name.as_str()));
-                problems.extend(checks.filter_map(|check| impaired(broker, check)));
-            }
-            Some(Err(error)) => problems.push(unreachable(broker, error)),
-            None => {}
+        let is_behind =
+            broker.last_heartbeat > Some(broker.last_caught_up.unwrap_or(0).saturating_add(SYMPTOM_MS));
+        let is_relevant = |check: &&Check| {
+            !Check::LINK.contains(&check.name.as_str())
+                || (has_controller && is_behind && check.name == METADATA_CHECK)
+        };
+        let report = report_of(broker).and_then(|it| it.as_ref().ok());
+        findings.extend(demoted(broker).or_else(|| slow(broker, report)).map(|it| cause(broker, it)));
+        if let Some(Err(error)) = report_of(broker) {
+            findings.push(cause(broker, unreachable(broker, error, &cluster.observer_name())));
         }
+        let Some(report) = report else { continue };
+        findings.extend(report.checks.iter().filter(is_relevant).filter_map(|check| impaired(broker, check)));
+        findings.extend(report.limits.iter().map(|limit| at_limit(broker, limit).into()));
     }
-    problems
+    findings.extend(broken_links(cluster, &findings));
+    findings
+}
+
+fn cause(broker: &BrokerInfo, problem: Problem) -> Finding {
+    Finding::cause(problem, [Component::Broker(broker.broker_id)])
+}
+
+/// Reports the silent links between brokers that have no problem of their own.
+fn broken_links(cluster: &ClusterObservation<'_>, known: &[Finding]) -> Vec<Finding> {
+    let works = |id: BrokerId| !known.iter().any(|it| it.blames(Component::Broker(id)));
+    let links = cluster
+        .reporting()
+        .flat_map(|(broker, report)| report.health.links.iter().map(|link| (broker.broker_id, link)));
+    let findings = links.filter(|(id, link)| works(*id) && works(link.peer)).filter_map(|(id, link)| {
+        let silence = duration(link.silent_ms.filter(|ms| *ms >= SYMPTOM_MS)?);
+        let peer = link.peer;
+        let error = link.error.as_deref().map(|error| format!(": {}", printable(error))).unwrap_or_default();
+        let text = format!("broker {id} has been unable to fetch from broker {peer} for {silence}{error}");
+        let problem = Problem::new(ProblemKind::LinkBroken, format!("broker {id} and broker {peer}"), text);
+        Some(Finding::cause(
+            problem.with_commands([SHOW_LINKS.to_owned()]),
+            [id, peer].map(Component::Broker),
+        ))
+    });
+    shorten(findings.collect(), |others| {
+        let links = count(others.len(), "more link");
+        Problem::new(
+            ProblemKind::LinkBroken,
+            &links,
+            format!("{links} between brokers {} silent", are(others.len())),
+        )
+    })
+}
+
+pub(crate) const SHOW_LINKS: &str = "ss -tni   # on both machines; also check the firewalls and the MTU";
+pub(crate) const SHOW_DISKS: &str = "iostat -x 1   # on its machine";
+
+/// Reports a symptom for which the controller has not demoted the broker.
+fn slow(broker: &BrokerInfo, report: Option<&BrokerReport>) -> Option<Problem> {
+    let name = name(broker);
+    let problem = |text| Problem::new(ProblemKind::BrokerSlow, &name, format!("{name}: {text}"));
+    if let Some(stall) = report.and_then(stalled_disk) {
+        return Some(problem(stall).with_commands([SHOW_DISKS.to_owned()]));
+    }
+    let BrokerCondition { symptom, for_ms } =
+        broker.condition.as_ref().filter(|it| it.for_ms >= SYMPTOM_MS)?;
+    let text = format!("{}; this has lasted for {}", symptom.as_ref()?, duration(*for_ms));
+    Some(problem(text).with_commands([show_readiness(&broker.url())]))
+}
+
+fn stalled_disk(report: &BrokerReport) -> Option<String> {
+    let disk = report.health.disks.iter().find(|disk| disk.waiting_ms >= SYMPTOM_MS)?;
+    Some(format!("the disk of {} has not responded for {}", printable(&disk.path), duration(disk.waiting_ms)))
+}
+
+fn at_limit(broker: &BrokerInfo, limit: &ReachedLimit) -> Problem {
+    let ReachedLimit { pool, refusals, for_ms, largest_client } = limit;
+    let name = name(broker);
+    let period = duration(*for_ms);
+    let (text, command) = match largest_client {
+        Some((client, connections)) => (
+            format!(
+                "{name} is at its limit of connections, and has closed {refusals} in {period}; {} belong to client {}",
+                count(*connections, "open connection"),
+                printable(client),
+            ),
+            "dmq cluster clients",
+        ),
+        None => (
+            format!(
+                "{name}: the pool {pool} is full, and has refused {} in {period}",
+                count(*refusals, "request")
+            ),
+            "dmq cluster clients   # the heaviest come first",
+        ),
+    };
+    Problem::new(ProblemKind::LimitReached, name, text).into_warning().with_commands([command.to_owned()])
+}
+
+/// Reports the check `certificates` of a process. `holder` is the name in its certificate.
+pub(crate) fn certificate(process: String, check: &Check, holder: &str, host: &str) -> Problem {
+    let text = format!("{process}: {}", check.detail);
+    let renew = format!("dmq cert node {holder} --host {host}   # on the machine of the CA");
+    let problem = Problem::new(ProblemKind::CertificateExpires, process, text).with_commands([renew]);
+    if check.detail.ends_with(Check::HAS_EXPIRED) { problem } else { problem.into_warning() }
 }
 
 fn name(broker: &BrokerInfo) -> String {
@@ -104,17 +196,18 @@ fn offline(broker: &BrokerInfo, now_ms: u64) -> Problem {
 }
 
 /// Explains an OFFLINE broker that is running, for example with the data of another quorum.
-fn without_controller(broker: &BrokerInfo, readiness: &Readiness) -> Option<Problem> {
-    let failed = |name: &str| readiness.checks.iter().find(|check| check.name == name && check.has_problem());
+fn without_session(broker: &BrokerInfo, report: &BrokerReport) -> Problem {
+    let failed = |name: &str| report.checks.iter().find(|check| check.name == name && check.has_problem());
     let session: Vec<&str> = SESSION_CHECKS.into_iter().filter_map(failed).map(|it| &*it.detail).collect();
-    let reason = match failed(CONTROLLER_CHECK) {
-        Some(check) => format!(" and {}", check.detail),
-        None if session.is_empty() => return None,
-        None => format!(": {}", session.join("; ")),
+    let reason = match (stalled_disk(report), failed(CONTROLLER_CHECK)) {
+        (Some(stall), _) => format!(": {stall}"),
+        (None, Some(check)) => format!(" and {}", check.detail),
+        (None, None) if session.is_empty() => String::new(),
+        (None, None) => format!(": {}", session.join("; ")),
     };
     let name = name(broker);
     let text = format!("{name} is OFFLINE, but its process is running{reason}");
-    Some(Problem::new(ProblemKind::BrokerOffline, name, text).with_commands([show_readiness(&broker.url())]))
+    Problem::new(ProblemKind::BrokerOffline, name, text).with_commands([show_readiness(&broker.url())])
 }
 
 fn draining(broker: &BrokerInfo) -> Problem {
@@ -126,41 +219,52 @@ fn draining(broker: &BrokerInfo) -> Problem {
 fn demoted(broker: &BrokerInfo) -> Option<Problem> {
     let Demotion { cause, evidence, probation_ms, report_only } = broker.demotion.as_deref()?;
     let name = name(broker);
-    let text = if *report_only {
-        format!("{name} would be demoted, but `broker.demotion` is `report`: {evidence}")
-    } else {
-        format!(
-            "{name} is demoted until it has had no symptom for {}; the evidence was: {evidence}",
-            duration(*probation_ms)
-        )
+    let state =
+        if *report_only { "would be demoted, but `broker.demotion` is `report`" } else { "is demoted" };
+    let probation = duration(*probation_ms);
+    let text = match &broker.condition {
+        Some(BrokerCondition { symptom: Some(symptom), .. }) => format!("{name} {state}: {symptom}"),
+        Some(BrokerCondition { symptom: None, for_ms }) => format!(
+            "{name} {state}. It has had no symptom for {}, and returns after {probation}; the evidence was: {evidence}",
+            duration(*for_ms)
+        ),
+        None => format!(
+            "{name} {state} until it has had no symptom for {probation}; the evidence was: {evidence}"
+        ),
     };
     let command = match cause {
-        DemotionCause::StalledDisk | DemotionCause::SlowDisk => "iostat -x 1   # on its machine",
+        DemotionCause::StalledDisk | DemotionCause::SlowDisk => SHOW_DISKS,
         DemotionCause::Starved => "cat /proc/pressure/cpu   # on its machine; also check its CPU limit",
-        DemotionCause::BrokenLink | DemotionCause::CannotFetch | DemotionCause::SlowLink => {
-            "ss -tni   # on both machines; also check the firewalls"
-        }
-        DemotionCause::UnreachableListener => {
-            "nc -vz HOST PORT   # on the controller's machine; also check the firewalls"
-        }
+        DemotionCause::BrokenLink | DemotionCause::CannotFetch | DemotionCause::SlowLink => SHOW_LINKS,
+        DemotionCause::UnreachableListener => "dmq doctor   # tries each listener from this machine",
     };
     Some(Problem::new(ProblemKind::BrokerDemoted, name, text).with_commands([command.to_owned()]))
 }
 
-fn unreachable(broker: &BrokerInfo, error: &str) -> Problem {
+fn unreachable(broker: &BrokerInfo, error: &str, observer: &str) -> Problem {
     let name = name(broker);
-    let text = format!("{name} is ONLINE, but does not respond to this machine: {error}");
+    let text = format!("{name} is ONLINE, but does not respond to {observer}: {error}");
     Problem::new(ProblemKind::BrokerUnreachable, name, text)
         .into_warning()
         .with_commands([show_readiness(&broker.url())])
 }
 
-fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
+fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Finding> {
     // Replicas outside the ISR are reported as problems of their partitions.
     if !check.has_problem() || [Check::IN_SYNC, DEMOTION_CHECK].contains(&check.name.as_str()) {
         return None;
     }
     let (kind, command) = match check.name.as_str() {
+        CERTIFICATES_CHECK => {
+            let problem =
+                certificate(name(broker), check, &format!("broker-{}", broker.broker_id), &broker.host);
+            return Some(if problem.severity == Severity::Error {
+                cause(broker, problem)
+            } else {
+                problem.into()
+            });
+        }
+        disk::FORECAST_CHECK => (ProblemKind::DiskFilling, "dmq broker disks".to_owned()),
         CLOCK_CHECK | CLOCK_JUMP_CHECK => {
             (ProblemKind::ClockWrong, "timedatectl   # on its machine".to_owned())
         }
@@ -181,7 +285,7 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
         disk::CHECK => (
             ProblemKind::DiskFull,
             format!(
-                "dmq broker describe {}   # enlarge its disk, or move replicas to other brokers",
+                "dmq broker disks {}   # enlarge its disk, or move replicas to other brokers",
                 broker.broker_id
             ),
         ),
@@ -193,19 +297,16 @@ fn impaired(broker: &BrokerInfo, check: &Check) -> Option<Problem> {
                 broker.broker_id
             ),
         ),
-        CERTIFICATES_CHECK => (
-            ProblemKind::CertificateExpires,
-            format!(
-                "dmq cert node broker-{} --host {}   # on the machine of the CA",
-                broker.broker_id, broker.host
-            ),
-        ),
         _ => (ProblemKind::BrokerImpaired, format!("dmq broker describe {}", broker.broker_id)),
     };
     let name = name(broker);
     let text = format!("{name}: {}", check.detail);
     let problem = Problem::new(kind, name, text).with_commands([command]);
-    // The broker keeps working in these cases.
-    let is_warning = matches!(check.name.as_str(), CERTIFICATES_CHECK | CLEANUP_CHECK | CLOCK_JUMP_CHECK);
-    Some(if is_warning { problem.into_warning() } else { problem })
+    Some(match check.name.as_str() {
+        // The broker keeps working in these cases.
+        disk::FORECAST_CHECK | CLEANUP_CHECK | CLOCK_JUMP_CHECK => problem.into_warning().into(),
+        disk::CHECK | disk::FAILED_CHECK => cause(broker, problem),
+        name if !check.ok || Check::LINK.contains(&name) => cause(broker, problem),
+        _ => problem.into(),
+    })
 }

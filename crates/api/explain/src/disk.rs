@@ -44,8 +44,14 @@ pub fn check(unit: SpaceUnit, free: u64, total: u64, shortage: Option<Shortage>)
             format!("the disk is almost full: {space}, and at least {} should be free", amount(needed))
         }
         Some(Shortage::Full { reserve }) => {
+            let remedy = match unit {
+                SpaceUnit::Bytes => REMEDY,
+                SpaceUnit::Inodes => {
+                    "find the many small files with `du --inodes`; each segment needs only two"
+                }
+            };
             format!(
-                "the disk is full: {space}, and producers are refused below {}; {REMEDY}",
+                "the disk is full: {space}, and producers are refused below {}; {remedy}",
                 amount(reserve)
             )
         }

@@ -1,13 +1,12 @@
 //! [`Explanation`]: the result of the rules for the cluster, one topic or one broker.
 
-use std::{collections::BTreeMap, slice};
+use std::slice;
 
-use common::{BrokerId, Partition};
-use http_api::{BrokerInfo, ClusterImage, Readiness, TopicInfo};
+use http_api::{BrokerInfo, ClusterImage, TopicInfo, diagnosis::Resource};
 use serde::Serialize;
 
 use crate::{
-    Answer, Problem, Severity, StopCheck, brokers, observation::is_complete, partitions, text::count,
+    Diagnosis, Problem, ProblemKind, Severity, StopCheck, observation::is_complete, partitions, text::count,
 };
 
 /// The state of a resource. The first three fields are the same as in a group's explanation.
@@ -28,50 +27,58 @@ pub struct Explanation {
 }
 
 impl Explanation {
-    /// Explains a cluster with its [`answer`](crate::answer()) and its
-    /// [`problems`](crate::problems). It is not healthy while its metadata is unknown.
-    pub fn of_cluster(image: &ClusterImage, answer: &Answer, problems: &[Problem]) -> Self {
-        let mut explanation = Self::new(problems.to_vec(), String::new());
-        explanation.healthy &= is_complete(image);
-        explanation.text = format!("{} {}", answer.text, answer.detail.trim_end_matches('.'));
-        explanation
+    /// Explains a cluster.
+    pub fn of_cluster(Diagnosis { answer, problems, .. }: &Diagnosis) -> Self {
+        Self {
+            healthy: answer.healthy,
+            text: format!("{} {}", answer.text, answer.detail.trim_end_matches('.')),
+            next: problems.first().map(|first| first.next.clone()).unwrap_or_default(),
+            problems: problems.clone(),
+            stop: None,
+        }
     }
 
-    /// Explains a topic, which can be newer than `image`.
-    pub fn of_topic(image: &ClusterImage, topic: &TopicInfo) -> Self {
+    /// Explains a topic, which can be newer than `image` and than the problems of the `cluster`.
+    pub fn of_topic(image: &ClusterImage, topic: &TopicInfo, cluster: &[Problem]) -> Self {
         let topics = slice::from_ref(topic);
-        let mut problems = partitions::without_leader(image, topics);
+        let mut findings = partitions::without_leader(image, topics);
         // `min.insync.replicas` is unknown without the complete image. The affected partitions are
         // still reported as under-replicated.
         if is_complete(image) {
-            problems.extend(partitions::refused_writes_of(image, topic));
+            findings.extend(partitions::refused_writes_of(image, topic));
         }
-        problems.extend(partitions::under_replicated(image, topics, |_| true));
+        findings.extend(partitions::under_replicated(image, topics));
+        let resource = Some(Resource::topic(topic.topic_name.as_str()));
+        let refusals =
+            cluster.iter().filter(|it| it.kind == ProblemKind::ClientRefused && it.resource == resource);
+        let problems = findings.into_iter().map(|it| it.problem).chain(refusals.cloned()).collect();
         let size = count(topic.partitions.len(), "partition");
         Self::new(problems, format!("{} has {size}, and all replicas are in sync", topic.topic_name))
     }
 
-    /// Explains a broker. `stops` are the [`stop_checks`](crate::stop_checks) of the cluster.
-    pub fn of_broker(
-        image: &ClusterImage,
-        broker: &BrokerInfo,
-        readiness: &BTreeMap<BrokerId, Result<Readiness, String>>,
-        stops: &[StopCheck],
-        now_ms: u64,
-    ) -> Self {
-        let id = broker.broker_id;
-        let mut problems = brokers::problems(slice::from_ref(broker), readiness, true, now_ms);
-        let is_missing = |partition: &Partition| partitions::missing_replicas(&[partition]).contains(&id);
-        problems.extend(partitions::under_replicated(image, &image.topics, is_missing));
-        let name = format!("broker {id}");
-        let text = format!("{name} is ONLINE and leads {}", count(broker.leader_partitions, "partition"));
-        let stop = stops.iter().find(|check| check.process == name).cloned();
-        Self { stop, ..Self::new(problems, text) }
+    /// Explains a broker with its problems and their consequences.
+    pub fn of_broker(image: &ClusterImage, broker: &BrokerInfo, cluster: &Diagnosis) -> Self {
+        let name = format!("broker {}", broker.broker_id);
+        let is_own = |problem: &Problem| problem.subject == name;
+        let cause_of = |problem: &Problem| cluster.problems.get(problem.caused_by?);
+        let partitions = || image.topics.iter().flat_map(|topic| &topic.partitions);
+        let is_missing =
+            partitions().any(|it| partitions::missing_replicas(&[it]).contains(&broker.broker_id));
+        let problems = cluster.problems.iter().filter(|it| {
+            is_own(it)
+                || cause_of(it).is_some_and(is_own)
+                || (is_missing && it.kind == ProblemKind::UnderReplicated)
+        });
+        let text =
+            format!("{name} is {} and leads {}", broker.status, count(broker.leader_partitions, "partition"));
+        let stop = cluster.stops.iter().find(|check| check.process == name).cloned();
+        Self { stop, ..Self::new(problems.cloned().collect(), text) }
     }
 
     /// Creates an explanation from the most severe problem, or from `text` if there are none.
     fn new(mut problems: Vec<Problem>, text: String) -> Self {
         problems.sort_by_key(|problem| problem.severity);
+        problems.iter_mut().for_each(|problem| problem.caused_by = None);
         let (text, next) = match problems.first() {
             Some(first) => (first.text.clone(), first.next.clone()),
             None => (text, Vec::new()),

@@ -14,21 +14,29 @@ use settings::{
 };
 
 use crate::{
-    Problem, ProblemKind,
+    ClusterObservation, Problem, ProblemKind,
     text::{count, names},
 };
 
 /// More replicas are never suggested. The audit log has this number, and no setting for it.
 const REPLICAS_MAX: usize = 3;
 
-/// Returns the broker from which to read [`startup_settings`](crate::ClusterObservation). Returns
-/// `None` if they cannot affect any problem, which saves the request in most clusters.
-pub fn broker_for_settings(image: &ClusterImage) -> Option<&BrokerInfo> {
-    too_few_replicas(image, &Configs::new()).and_then(|_| usable_brokers(image).next())
+/// Returns those start options of a broker that set the number of replicas of internal topics.
+pub fn replication_factors(startup_settings: &Configs) -> Configs {
+    let keys = [
+        OFFSETS_TOPIC_REPLICATION_FACTOR,
+        SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR,
+        TRANSACTION_STATE_LOG_REPLICATION_FACTOR,
+    ];
+    let mut settings = startup_settings.clone();
+    settings.retain(|name, _| keys.iter().any(|key| key.name() == name));
+    settings
 }
 
 /// Warns about internal topics that would get more replicas if they were created now.
-pub(crate) fn too_few_replicas(image: &ClusterImage, startup_settings: &Configs) -> Option<Problem> {
+pub(crate) fn too_few_replicas(cluster: &ClusterObservation<'_>) -> Option<Problem> {
+    let image = cluster.image;
+    let startup_settings = &cluster.reporting().next()?.1.replication_factors;
     let possible = usable_brokers(image).count().min(REPLICAS_MAX);
     let internal = image.topics.iter().filter(|topic| topic.topic_name.is_internal());
     let affected: Vec<(&str, usize, usize)> = internal

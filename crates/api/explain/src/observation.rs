@@ -1,39 +1,63 @@
-//! The observed state of a cluster, which the caller collects with the REST API.
+//! The evidence about a cluster, which a metadata node collects with the REST API.
 
 use std::collections::BTreeMap;
 
-use common::{BrokerId, NodeId};
-use http_api::{ClusterImage, RaftStatus, Readiness, groups::GroupInfo};
-use settings::Configs;
+use common::{BrokerId, BrokerStatus, NodeId};
+use http_api::{BrokerInfo, ClusterImage, RaftStatus, diagnosis::Resource, evidence::BrokerReport};
 
-/// The state of a cluster at one moment, as seen from one machine.
-#[derive(Debug, Clone, Copy)]
+use crate::{Component, Start};
+
+/// The state of a cluster at one moment, for one user.
+#[derive(Clone, Copy)]
 pub struct ClusterObservation<'a> {
     /// The wall clock in Unix milliseconds.
     pub now_ms: u64,
+    /// The metadata node that has sent the requests. `None` for a command or the console.
+    pub observer: Option<NodeId>,
     /// All members of the quorum.
     pub nodes: &'a [ObservedNode<'a>],
-    /// The metadata. Brokers include their last heartbeat time if the controller returned it. The
-    /// cluster id is empty until the metadata has been received.
+    /// The metadata, with the topics that the user may describe. Brokers include what only the
+    /// controller knows, if there is one. The cluster id is empty if the metadata is unknown.
     pub image: &'a ClusterImage,
-    /// The readiness of at least the ONLINE brokers, or the error if the request failed.
-    pub readiness: &'a BTreeMap<BrokerId, Result<Readiness, String>>,
-    /// The start options of the broker that [`broker_for_settings`](crate::broker_for_settings)
-    /// selects. Empty if they are unknown.
-    pub startup_settings: &'a Configs,
-    /// The consumer groups that are behind.
-    pub groups: &'a ObservedGroups,
+    /// Whether the user may describe all topics.
+    pub has_all_topics: bool,
+    /// The evidence of the brokers, or the error if the request failed.
+    pub reports: &'a BTreeMap<BrokerId, Result<BrokerReport, String>>,
+    /// The processes that cannot reach a metadata node, with its URL.
+    pub silent_links: &'a [(Component, String)],
+    /// The recent starts of brokers and of controllers.
+    pub starts: &'a [Start],
+    /// Whether the user may describe a resource.
+    pub sees: &'a dyn Fn(&Resource) -> bool,
 }
 
-impl ClusterObservation<'_> {
+impl<'a> ClusterObservation<'a> {
     /// Whether the brokers and topics are known.
     pub(crate) fn has_metadata(&self) -> bool {
-        !self.image.cluster_id.0.is_empty() || !self.image.brokers.is_empty()
+        is_complete(self.image)
+    }
+
+    /// Returns the ONLINE brokers that have responded.
+    pub(crate) fn reporting(&self) -> impl Iterator<Item = (&'a BrokerInfo, &'a BrokerReport)> + use<'a> {
+        let reports = self.reports;
+        let online = self.image.brokers.iter().filter(|broker| broker.status == BrokerStatus::Online);
+        online.filter_map(|broker| Some((broker, reports.get(&broker.broker_id)?.as_ref().ok()?)))
+    }
+
+    /// Returns the OFFLINE brokers that have responded. One that cannot reach a controller does not
+    /// know its status, and keeps serving clients.
+    pub(crate) fn running_offline(&self) -> impl Iterator<Item = (BrokerId, &'a BrokerReport)> + use<'a> {
+        let reports = self.reports;
+        let offline = self.image.brokers.iter().filter(|broker| broker.status == BrokerStatus::Offline);
+        offline.filter_map(|it| Some((it.broker_id, reports.get(&it.broker_id)?.as_ref().ok()?)))
+    }
+
+    pub(crate) fn observer_name(&self) -> String {
+        self.observer.map_or_else(|| "this machine".to_owned(), |id| format!("metadata node {id}"))
     }
 }
 
-/// Whether the image has all topics and settings. Users with limited permissions see only part of
-/// it.
+/// Whether the image has the settings of the cluster. The console omits them for some users.
 pub(crate) fn is_complete(image: &ClusterImage) -> bool {
     !image.cluster_id.0.is_empty()
 }
@@ -67,18 +91,4 @@ impl ObservedNode<'_> {
             None => format!("metadata node at {}", self.url),
         }
     }
-}
-
-/// The consumer groups that are [behind](crate::groups::is_behind).
-#[derive(Debug, Clone, Default)]
-pub struct ObservedGroups {
-    /// The groups that are furthest behind, followed by streams groups that are not ready.
-    pub behind: Vec<GroupInfo>,
-    /// When `behind` was read, in Unix milliseconds, if that was before the rest of the
-    /// observation. Later commits are unknown, so durations end at this time.
-    pub read_at_ms: Option<u64>,
-    /// The number of additional groups that are behind.
-    pub others: usize,
-    /// Why the groups could not be listed.
-    pub error: Option<String>,
 }

@@ -6,14 +6,13 @@ use std::{
 };
 
 use common::{BrokerId, BrokerStatus, MinInsyncReplicas, Partition};
-use http_api::{ClusterImage, TopicInfo};
+use http_api::{ClusterImage, TopicInfo, diagnosis::Resource};
 use settings::topic_config::min_insync_replicas;
 
 use crate::{
-    ClusterObservation, Problem, ProblemKind,
-    problem::shorten,
-    quorum::controller,
-    text::{are, count, names, start_broker},
+    Problem, ProblemKind,
+    finding::{Finding, shorten},
+    text::{are, broker_names, count, names, size, start_broker},
 };
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
@@ -22,7 +21,7 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 const COMMANDS_MAX: usize = 3;
 
 /// Topics that refuse writes with `acks=all` because too few replicas are in sync.
-pub(crate) fn refused_writes(image: &ClusterImage) -> Vec<Problem> {
+pub(crate) fn refused_writes(image: &ClusterImage) -> Vec<Finding> {
     let problems = image.topics.iter().filter_map(|topic| refused_writes_of(image, topic)).collect();
     shorten(problems, |others| {
         let topics = count(others.len(), "more topic");
@@ -31,33 +30,7 @@ pub(crate) fn refused_writes(image: &ClusterImage) -> Vec<Problem> {
     })
 }
 
-/// Partitions that wait for a silent broker, which only a controller can remove from the ISR.
-pub(crate) fn blocked_writes(cluster: &ClusterObservation<'_>) -> Option<Problem> {
-    if controller(cluster.nodes).is_some() {
-        return None;
-    }
-    let is_silent = |id: &&BrokerId| cluster.readiness.get(*id).is_some_and(Result::is_err);
-    let partitions = cluster.image.topics.iter().flat_map(|topic| &topic.partitions);
-    let blocked: Vec<&Partition> =
-        partitions.filter(|it| it.leader.is_some() && it.isr.iter().any(|id| is_silent(&id))).collect();
-    if blocked.is_empty() {
-        return None;
-    }
-    let silent: BTreeSet<BrokerId> =
-        blocked.iter().flat_map(|it| &it.isr).filter(is_silent).copied().collect();
-    let brokers = names(&silent.iter().map(|id| format!("broker {id}")).collect::<Vec<_>>());
-    let text = format!(
-        "writes with acks=all are blocked in {}: {brokers} {} not responding, and cannot be replaced \
-         without a controller",
-        count(blocked.len(), "partition"),
-        are(silent.len()),
-    );
-    Some(
-        Problem::new(ProblemKind::WritesRefused, brokers, text).with_commands(["dmq raft status".to_owned()]),
-    )
-}
-
-pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Option<Problem> {
+pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Option<Finding> {
     let min_insync = min_insync_of(image, topic);
     let refuses = |partition: &&Partition| !partition.is_offline() && partition.is_under_min_isr(min_insync);
     let refusing: Vec<&Partition> = topic.partitions.iter().filter(refuses).collect();
@@ -70,16 +43,18 @@ pub(crate) fn refused_writes_of(image: &ClusterImage, topic: &TopicInfo) -> Opti
         count(refusing.len(), "partition"),
         count(in_sync, "replica"),
     );
+    let missing = missing_replicas(&refusing);
     let mut problem = Problem::new(ProblemKind::WritesRefused, name, text)
         .with_value(in_sync as u64, required as u64)
-        .with_commands(recovery_commands(image, &missing_replicas(&refusing)));
+        .with_commands(recovery_commands(image, &missing));
+    problem.resource = Some(Resource::topic(name));
     // Never suggest a minimum of one, because a single further disk failure would then lose
     // records.
     if in_sync >= 2 && !topic.topic_name.is_internal() {
         problem =
             problem.with_commands([format!("dmq topic config {name} -c {MIN_INSYNC_REPLICAS}={in_sync}")]);
     }
-    Some(problem)
+    Some(Finding::effect_of_brokers(problem, missing))
 }
 
 /// Returns the number of in-sync replicas that `acks=all` requires in a topic.
@@ -90,7 +65,7 @@ pub(crate) fn min_insync_of(image: &ClusterImage, topic: &TopicInfo) -> MinInsyn
 }
 
 /// Partitions without a leader, grouped by the brokers that they wait for.
-pub(crate) fn without_leader(image: &ClusterImage, topics: &[TopicInfo]) -> Vec<Problem> {
+pub(crate) fn without_leader(image: &ClusterImage, topics: &[TopicInfo]) -> Vec<Finding> {
     let mut waiting: BTreeMap<Vec<BrokerId>, Vec<String>> = BTreeMap::new();
     let mut candidates = BTreeSet::new();
     for topic in topics {
@@ -107,11 +82,17 @@ pub(crate) fn without_leader(image: &ClusterImage, topics: &[TopicInfo]) -> Vec<
         image.brokers.iter().any(|broker| broker.broker_id == *id && broker.status == BrokerStatus::Online)
     };
     let absent: Vec<BrokerId> = candidates.into_iter().filter(|id| !is_online(id)).collect();
-    let mut problems: Vec<Problem> =
-        waiting.iter().map(|(complete, partitions)| no_leader(complete, &absent, partitions)).collect();
-    problems.sort_by_key(|problem| Reverse(problem.value));
+    let finding = |(complete, partitions): (&Vec<BrokerId>, &Vec<String>)| {
+        let problem = no_leader(complete, &absent, partitions);
+        match if complete.is_empty() { &absent } else { complete }.as_slice() {
+            [] => problem.into(),
+            awaited => Finding::effect_of_brokers(problem, awaited.iter().copied()),
+        }
+    };
+    let mut problems: Vec<Finding> = waiting.iter().map(finding).collect();
+    problems.sort_by_key(|it| Reverse(it.problem.value));
     shorten(problems, |others| {
-        let partitions: u64 = others.iter().filter_map(|problem| problem.value).sum();
+        let partitions: u64 = others.iter().filter_map(|it| it.problem.value).sum();
         let subject = count(usize::try_from(partitions).unwrap_or(usize::MAX), "more partition");
         let text = format!("there is no leader for {subject} on other brokers");
         Problem::new(ProblemKind::NoLeader, subject, text).with_commands(["dmq topic list".to_owned()])
@@ -129,10 +110,9 @@ fn no_leader(complete: &[BrokerId], absent: &[BrokerId], partitions: &[String]) 
     };
     let (text, commands): (String, Vec<String>) = if complete.is_empty() && !absent.is_empty() {
         // An election now could lose records that one of the absent replicas still has.
-        let brokers: Vec<String> = absent.iter().map(|id| format!("broker {id}")).collect();
         let text = format!(
             "{subject}: no replica is known to have all records; first start {}, which may have the most",
-            names(&brokers)
+            broker_names(absent)
         );
         (text, absent.iter().take(COMMANDS_MAX).copied().map(start_broker).collect())
     } else if complete.is_empty() {
@@ -152,29 +132,52 @@ fn no_leader(complete: &[BrokerId], absent: &[BrokerId], partitions: &[String]) 
         .with_commands(commands)
 }
 
-/// Reports the under-replicated partitions that pass the `selects` filter, and the brokers whose
-/// replicas are missing.
-pub(crate) fn under_replicated(
-    image: &ClusterImage,
-    topics: &[TopicInfo],
-    selects: impl Fn(&Partition) -> bool,
-) -> Option<Problem> {
+/// Reports the under-replicated partitions, and the brokers whose replicas are missing.
+pub(crate) fn under_replicated(image: &ClusterImage, topics: &[TopicInfo]) -> Option<Finding> {
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-    let under: Vec<&Partition> =
-        partitions.filter(|partition| partition.is_under_replicated() && selects(partition)).collect();
+    let under: Vec<&Partition> = partitions.filter(|partition| partition.is_under_replicated()).collect();
     if under.is_empty() {
         return None;
     }
     let missing = missing_replicas(&under);
-    let brokers: Vec<String> = missing.iter().map(|id| format!("broker {id}")).collect();
     let partitions = count(under.len(), "partition");
+    let (limit, remove) = throttle(image, topics).unzip();
     let text = format!(
-        "{partitions} {} under-replicated: replicas on {} are not in sync",
+        "{partitions} {} under-replicated: replicas on {} are not in sync{}",
         are(under.len()),
-        names(&brokers)
+        broker_names(&missing),
+        limit.unwrap_or_default()
     );
     let problem = Problem::new(ProblemKind::UnderReplicated, partitions, text);
-    Some(problem.with_value(under.len() as u64, 0).with_commands(recovery_commands(image, &missing)))
+    let problem = problem.with_value(under.len() as u64, 0).with_commands(recovery_commands(image, &missing));
+    Some(Finding::effect_of_brokers(problem.with_commands(remove), missing))
+}
+
+/// Describes a throttle that applies to a missing replica, and returns the command that shows it.
+fn throttle(image: &ClusterImage, topics: &[TopicInfo]) -> Option<(String, String)> {
+    let find = |topic: &TopicInfo, side: &str| {
+        let replicas = topic.configs.get(format!("{side}.replication.throttled.replicas").as_str())?;
+        let name = format!("{side}.replication.throttled.rate");
+        topic.partitions.iter().filter(|it| it.is_under_replicated()).find_map(|partition| {
+            let brokers = if side == "leader" {
+                partition.leader.into_iter().collect()
+            } else {
+                missing_replicas(&[partition])
+            };
+            let is_listed = |id: &BrokerId| {
+                replicas
+                    .split(',')
+                    .any(|it| it.trim() == "*" || it.trim() == format!("{}:{id}", partition.id))
+            };
+            brokers.into_iter().filter(is_listed).find_map(|id| {
+                let own = image.broker_configs.brokers.get(&id).and_then(|it| it.get(name.as_str()));
+                let rate = own.or_else(|| image.broker_configs.cluster.get(name.as_str()))?.parse().ok()?;
+                let text = format!("; {name} limits broker {id} to {}/s in {}", size(rate), topic.topic_name);
+                Some((text, format!("dmq broker config {id}   # raise or reset the rate")))
+            })
+        })
+    };
+    topics.iter().find_map(|topic| find(topic, "follower").or_else(|| find(topic, "leader")))
 }
 
 /// The brokers with replicas that should be in sync, but are not.

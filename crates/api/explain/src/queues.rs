@@ -1,8 +1,9 @@
 //! Job queues whose workers do not keep up, and the cause.
 
-use http_api::{groups::GroupExplanation, queues::QueueInfo};
+use http_api::{diagnosis::Resource, groups::GroupExplanation, queues::QueueInfo};
 
 use crate::{
+    Problem, ProblemKind,
     groups::LAG_MS_MAX,
     text::{count, duration, shell_word},
     workers::Workload,
@@ -14,18 +15,38 @@ const PERIOD_MS: u64 = 60_000;
 /// Explains whether the workers of a queue keep up and, if not, why.
 pub fn explain(queue: &QueueInfo, now_ms: u64) -> GroupExplanation {
     let name = &queue.name;
-    let waited_ms = queue.ready_since.map_or(0, |since| now_ms.saturating_add_signed(since.saturating_neg()));
+    let waited_ms = waited_ms(queue, now_ms);
     if waited_ms <= LAG_MS_MAX.unsigned_abs() {
         let text = match queue.ready {
             _ if queue.paused || queue.pause_reason.is_some() => format!("{name} is paused"),
             0 => format!("{name} has no waiting jobs"),
             ready => format!("{name} has {}", count(ready, "waiting job")),
         };
-        return GroupExplanation { healthy: queue.pause_reason.is_none(), text, next: Vec::new() };
+        return GroupExplanation {
+            healthy: queue.pause_reason.is_none(),
+            text,
+            ..GroupExplanation::default()
+        };
     }
     let (cause, next) = find_cause(queue);
     let text = format!("{name} is {} behind ({}){cause}", duration(waited_ms), count(queue.ready, "job"));
-    GroupExplanation { healthy: false, text, next }
+    GroupExplanation { healthy: false, text, next, ..GroupExplanation::default() }
+}
+
+/// Reports a queue that is behind, unless an operator has paused it.
+pub fn problem(queue: &QueueInfo, now_ms: u64) -> Option<Problem> {
+    let (waited_ms, limit) = (waited_ms(queue, now_ms), LAG_MS_MAX.unsigned_abs());
+    (waited_ms > limit && !queue.paused).then(|| {
+        let GroupExplanation { text, next, .. } = explain(queue, now_ms);
+        let problem = Problem::new(ProblemKind::QueueBehind, &queue.name, format!("queue {text}"));
+        let problem = problem.with_value(waited_ms, limit).with_commands(next).into_warning();
+        let related = queue.deliver_to.iter().map(|topic| Resource::topic(topic.as_str())).collect();
+        Problem { resource: Some(Resource::topic(&queue.name)), related, ..problem }
+    })
+}
+
+fn waited_ms(queue: &QueueInfo, now_ms: u64) -> u64 {
+    queue.ready_since.map_or(0, |since| now_ms.saturating_add_signed(since.saturating_neg()))
 }
 
 /// Returns a clause that explains why jobs wait, and suggested commands.

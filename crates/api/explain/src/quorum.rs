@@ -1,11 +1,13 @@
 //! Problems of the metadata nodes.
 
 use common::NodeId;
-use http_api::RaftStatus;
+use http_api::{Check, RaftStatus, StorageKind, evidence::BrokerReport};
 
 use crate::{
-    ObservedNode, Problem, ProblemKind,
-    text::{are, names, shell_word, show_readiness, start_node},
+    ClusterObservation, ObservedNode, Problem, ProblemKind, Severity,
+    brokers::{SHOW_DISKS, SHOW_LINKS, certificate},
+    finding::{Component, Finding},
+    text::{are, names, shell_word, short_time, show_readiness, start_node},
 };
 
 /// A member that responded to the controller within this time is considered running. Members
@@ -22,12 +24,10 @@ pub(crate) fn controller<'a>(nodes: &[ObservedNode<'a>]) -> Option<&'a RaftStatu
     leaders.filter(|status| status.problem.is_none()).max_by_key(|status| status.current_term)
 }
 
-pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
+pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
+    let nodes = cluster.nodes;
     let leader = controller(nodes);
     let mut problems = Vec::new();
-    if leader.is_none() {
-        problems.push(no_controller(nodes));
-    }
     let separate = separate_quorums(nodes);
     // With several quorums, it is unknown which nodes to keep.
     let only_leader = leader.filter(|_| separate.is_none());
@@ -39,16 +39,66 @@ pub(crate) fn problems(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
             problems.push(lost_database(node, id, is_quorum_lost));
             continue;
         }
-        problems.extend(impaired(node));
+        problems.extend(impaired(node).or_else(|| slow_database(node)));
         match node.response {
             Ok(status) => {
                 problems.extend(only_leader.and_then(|leader| without_vote(node, status, leader)));
             }
             Err(_) if node.is_waiting => {}
-            Err(error) => problems.push(missing(node, error, leader)),
+            Err(error) => problems.push(missing(node, error, leader, &cluster.observer_name())),
         }
     }
-    problems
+    // With a controller, the problem of one node explains no other one.
+    let is_cause = |problem: &Problem| leader.is_none() && problem.severity == Severity::Error;
+    let finding = |it| if is_cause(&it) { Finding::cause(it, [Component::Quorum]) } else { it.into() };
+    let mut findings: Vec<Finding> = problems.into_iter().map(finding).collect();
+    if leader.is_none() {
+        findings.push(Finding::effect(no_controller(nodes), [Component::Quorum]));
+    }
+    for (node, status) in nodes.iter().filter_map(|node| Some((node, node.response.ok()?))) {
+        let check = status.certificates.as_ref();
+        let holder = format!("metadata-{}", status.node_id);
+        findings.extend(check.map(|it| certificate(node.name(), it, &holder, host_of(node.url)).into()));
+    }
+    findings.extend(missing_links(cluster).map(Finding::from));
+    findings
+}
+
+/// Reports a node that is on the wrong side of a network partition, and would blame all others.
+pub(crate) fn cut_off_observer(cluster: &ClusterObservation<'_>) -> Option<Problem> {
+    let id = cluster.observer.filter(|_| cluster.nodes.len() > 1)?;
+    let is_silent = |node: &ObservedNode<'_>| node.response.is_err_and(|error| error.contains("timed out"));
+    let has_controller =
+        |report: &BrokerReport| !report.checks.iter().any(|it| Check::LINK.contains(&it.name.as_str()));
+    let is_cut_off = cluster.nodes.iter().all(|node| node.id == Some(id) || is_silent(node))
+        && controller(cluster.nodes).is_none()
+        && !cluster.reports.is_empty()
+        && cluster.reports.values().flatten().all(has_controller);
+    let name = cluster.observer_name();
+    let text =
+        format!("{name} reaches no other metadata node, and no broker reports the same; check its network");
+    let problem = Problem::new(ProblemKind::MetadataNodeMissing, name, text);
+    is_cut_off.then(|| problem.with_commands(["dmq raft status".to_owned()]))
+}
+
+/// Reports the links to running metadata nodes that only a new controller would need.
+pub(crate) fn missing_links(cluster: &ClusterObservation<'_>) -> Option<Problem> {
+    let leader = controller(cluster.nodes)?;
+    let links = cluster.silent_links.iter().filter_map(|(from, url)| {
+        let to = cluster.nodes.iter().find(|it| it.url == url && it.id != Some(leader.node_id))?;
+        Some((from, to.name()))
+    });
+    let links: Vec<_> = links.collect();
+    let subject = links.first().map(|(from, to)| format!("{from} and {to}"))?;
+    let links: Vec<String> = links.iter().map(|(from, to)| format!("{from} cannot reach {to}")).collect();
+    let text = format!("a change of the controller can fail: {}", names(&links));
+    let problem = Problem::new(ProblemKind::LinkBroken, subject, text).into_warning();
+    Some(problem.with_commands([SHOW_LINKS.to_owned()]))
+}
+
+fn host_of(url: &str) -> &str {
+    let address = url.split_once("://").map_or(url, |(_, address)| address);
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 /// Reports leaders that cannot belong to one quorum: they have the same term, or neither is a
@@ -71,6 +121,15 @@ pub fn separate_quorums(nodes: &[ObservedNode<'_>]) -> Option<Problem> {
     );
     let problem = Problem::new(ProblemKind::SeparateQuorums, "controller", text);
     Some(problem.with_commands(["dmq raft status".to_owned()]))
+}
+
+/// Reports the running nodes that the controller does not list.
+pub(crate) fn outsiders(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
+    if let Some(problem) = separate_quorums(nodes) {
+        return vec![problem];
+    }
+    let problems = nodes.iter().filter_map(|it| without_vote(it, it.response.ok()?, controller(nodes)?));
+    problems.filter(|it| it.severity == Severity::Error).collect()
 }
 
 /// Reports a running node that does not help the quorum to survive a failure.
@@ -121,8 +180,8 @@ fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
         )
     } else {
         format!(
-            "there is no controller, although {responses} of {voters} metadata nodes respond: an election is \
-             in progress, or they cannot reach each other"
+            "there is no controller, although {responses} of {voters} metadata nodes respond; the cause is not \
+             known, and an election normally takes less than 2 s"
         )
     };
     Problem::new(ProblemKind::NoController, "controller", text)
@@ -130,10 +189,11 @@ fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
         .with_commands(["dmq raft status".to_owned()])
 }
 
-fn missing(node: &ObservedNode<'_>, error: &str, leader: Option<&RaftStatus>) -> Problem {
+fn missing(node: &ObservedNode<'_>, error: &str, leader: Option<&RaftStatus>, observer: &str) -> Problem {
     let name = node.name();
     if node.id.zip(leader).is_some_and(|(id, leader)| responds_to(leader, id)) {
-        let text = format!("{name} responds to the controller, but not to this machine: {error}");
+        let text =
+            format!("{name} takes part in the quorum, but does not return its state to {observer}: {error}");
         return Problem::new(ProblemKind::MetadataNodeMissing, name, text)
             .into_warning()
             .with_commands([show_readiness(node.url)]);
@@ -144,7 +204,7 @@ fn missing(node: &ObservedNode<'_>, error: &str, leader: Option<&RaftStatus>) ->
 
 /// Whether the leader has a recent response from the node. The leader's own entry serves as the
 /// current time on its clock.
-pub(crate) fn responds_to(leader: &RaftStatus, id: NodeId) -> bool {
+pub fn responds_to(leader: &RaftStatus, id: NodeId) -> bool {
     let now_ms = leader.contacts.values().map(|contact| contact.last_answer).max().unwrap_or(0);
     let contact = leader.contacts.get(&id);
     contact.is_some_and(|contact| now_ms.saturating_sub(contact.last_answer) <= CONTACT_AGE_MAX_MS)
@@ -174,6 +234,23 @@ fn lost_database(node: &ObservedNode<'_>, id: NodeId, is_quorum_lost: bool) -> P
         (remedy, format!("dmq raft members replace {id}"))
     };
     Problem::new(ProblemKind::MetadataNodeImpaired, name, loss + remedy).with_commands([command])
+}
+
+fn slow_database(node: &ObservedNode<'_>) -> Option<Problem> {
+    let status = node.response.ok()?;
+    let (name, time) = (node.name(), short_time(status.slow_commit_ms?.saturating_mul(1_000)));
+    let (database, command) = match status.storage {
+        StorageKind::Postgres => {
+            ("Postgres", "psql -c 'TABLE pg_stat_replication'   # also check its disk and network")
+        }
+        StorageKind::Sqlite => ("SQLite", SHOW_DISKS),
+    };
+    let text = format!(
+        "{name}: a commit in its {database} database takes {time}; changes and failovers wait for the \
+         databases of most nodes"
+    );
+    let problem = Problem::new(ProblemKind::MetadataNodeImpaired, name, text).into_warning();
+    Some(problem.with_commands([command.to_owned()]))
 }
 
 pub(crate) fn impaired(node: &ObservedNode<'_>) -> Option<Problem> {

@@ -5,44 +5,60 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::{BrokerId, BrokerStatus, NodeId};
 use http_api::{BrokerInfo, ClusterImage, RaftStatus};
 use metadata_core::StopImpact;
-use serde::Serialize;
 
 use crate::{
-    ClusterObservation, ObservedNode,
-    observation::is_complete,
+    ClusterObservation, ObservedNode, StopAnswer, StopCheck,
+    finding::{Component, Finding},
     partitions::min_insync_of,
-    quorum::{controller, impaired, responds_to},
+    quorum::{controller, impaired, missing_links, responds_to},
     text::{are, count},
 };
 
-/// Whether a process can be stopped now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct StopCheck {
-    /// The id of the broker or metadata node.
-    pub id: u64,
-    /// The process, such as `broker 102`.
-    pub process: String,
-    /// Whether no partition would lose a second replica, and a majority of metadata nodes would
-    /// remain.
-    pub can_stop: bool,
-    /// Whether some writes or changes would fail without the process. A broker can be needed and
-    /// still be stopped, if a partition can never spare a replica.
-    #[serde(skip)]
-    pub is_needed: bool,
-    /// The reason, as a sentence without a full stop.
-    pub reason: String,
+/// Checks all metadata nodes and all brokers. Brokers are omitted if the user sees only part of the
+/// metadata, because a hidden topic may depend on them. Also returns the processes without which
+/// some writes or changes would fail.
+pub(crate) fn check(cluster: &ClusterObservation<'_>, findings: &[Finding]) -> (Vec<StopCheck>, Vec<String>) {
+    let controller = controller(cluster.nodes);
+    let mut checks: Vec<_> =
+        cluster.nodes.iter().filter_map(|node| check_node(cluster.nodes, controller, node)).collect();
+    if let Some((controller, links)) = controller.zip(missing_links(cluster))
+        && let Some(check) = checks.iter_mut().find(|check| check.id == controller.node_id.0)
+    {
+        (check.answer, check.reason) = (StopAnswer::No, links.text);
+    }
+    let needed = checks.iter().filter(|check| check.answer == StopAnswer::No);
+    let mut needed: Vec<String> = needed.map(|check| check.process.clone()).collect();
+    let impacts = stop_impacts(cluster.image);
+    let doubts = doubts(cluster.image, findings);
+    for broker in cluster.image.brokers.iter().filter(|_| cluster.has_all_topics) {
+        let id = broker.broker_id;
+        let (answer, reason) = check_broker(broker, cluster, impacts.get(&id), doubts.get(&id).copied());
+        let process = format!("broker {id}");
+        if broker.status == BrokerStatus::Online
+            && impacts.get(&id).is_some_and(StopImpact::interrupts_clients)
+        {
+            needed.push(process.clone());
+        }
+        checks.push(StopCheck { id: u64::try_from(id.0).unwrap_or_default(), process, answer, reason });
+    }
+    (checks, needed)
 }
 
-/// Checks all metadata nodes and all brokers. Brokers are omitted if the user sees only part of the
-/// metadata, because a hidden topic may depend on them.
-pub fn stop_checks(cluster: &ClusterObservation<'_>) -> Vec<StopCheck> {
-    let controller = controller(cluster.nodes);
-    let impacts = stop_impacts(cluster.image);
-    let nodes = cluster.nodes.iter().filter_map(|node| check_node(cluster.nodes, controller, node));
-    let brokers = cluster.image.brokers.iter().filter(|_| is_complete(cluster.image));
-    let brokers = brokers.map(|broker| check_broker(broker, cluster, impacts.get(&broker.broker_id)));
-    nodes.chain(brokers).collect()
+/// Returns for each broker the problem of another one in one of its ISRs. The metadata still counts
+/// on that one, but it may be unable to take over.
+fn doubts<'a>(image: &ClusterImage, findings: &'a [Finding]) -> BTreeMap<BrokerId, &'a str> {
+    let problem_of = |id| findings.iter().find(|it| it.blames(Component::Broker(id)));
+    let faulty: Vec<(BrokerId, &Finding)> =
+        image.brokers.iter().filter_map(|it| Some((it.broker_id, problem_of(it.broker_id)?))).collect();
+    let mut doubts = BTreeMap::new();
+    for partition in image.topics.iter().flat_map(|topic| &topic.partitions) {
+        for (id, finding) in faulty.iter().filter(|(id, _)| partition.isr.contains(id)) {
+            for other in partition.isr.iter().filter(|other| *other != id) {
+                doubts.entry(*other).or_insert(finding.problem.text.as_str());
+            }
+        }
+    }
+    doubts
 }
 
 /// Adds the problem of the first impaired metadata node to the reason for a refusal.
@@ -63,8 +79,7 @@ fn check_node(
         Some(StopCheck {
             id: id.0,
             process: format!("metadata node {id}"),
-            can_stop,
-            is_needed: !can_stop,
+            answer: if can_stop { StopAnswer::Yes } else { StopAnswer::No },
             reason: if can_stop { reason } else { with_cause(&reason, nodes) },
         })
     };
@@ -80,7 +95,11 @@ fn check_node(
     if !voters.contains(&id) {
         return check(true, "it has no vote".to_owned());
     }
-    let works = |status: &&RaftStatus| status.problem.is_none() && voters.contains(&status.node_id);
+    let works = |status: &&RaftStatus| {
+        status.problem.is_none()
+            && voters.contains(&status.node_id)
+            && (status.node_id == controller.node_id || responds_to(controller, status.node_id))
+    };
     let statuses = nodes.iter().filter_map(|node| node.response.ok());
     let remaining = statuses.filter(works).filter(|status| status.node_id != id).count();
     let needed = voters.len() / 2 + 1;
@@ -97,30 +116,33 @@ fn check_broker(
     broker: &BrokerInfo,
     cluster: &ClusterObservation<'_>,
     impact: Option<&StopImpact>,
-) -> StopCheck {
-    let nodes = cluster.nodes;
-    let is_needed = impact.is_some_and(StopImpact::interrupts_clients);
-    let (can_stop, is_needed, reason) = if broker.status != BrokerStatus::Online {
-        (true, false, format!("it is already {}", broker.status))
-    } else if controller(nodes).is_none() {
-        (
-            false,
-            true,
-            with_cause("there is no controller, so its partitions would not get new leaders", nodes),
-        )
+    doubt: Option<&str>,
+) -> (StopAnswer, String) {
+    let id = broker.broker_id;
+    let mut partitions = cluster.image.topics.iter().flat_map(|topic| &topic.partitions);
+    if cluster.running_offline().any(|(running, _)| running == id)
+        && partitions.any(|it| it.is_offline() && it.replicas.contains(&id))
+    {
+        let reason = "it is OFFLINE, but is running and may still serve partitions that have no new leader";
+        (StopAnswer::No, reason.to_owned())
+    } else if broker.status != BrokerStatus::Online {
+        (StopAnswer::Yes, format!("it is already {}", broker.status))
+    } else if controller(cluster.nodes).is_none() {
+        let reason = "there is no controller, so its partitions would not get new leaders";
+        (StopAnswer::No, with_cause(reason, cluster.nodes))
     } else if let Some(objection) = impact.and_then(StopImpact::objection) {
         let mut others = cluster.image.brokers.iter().filter(|it| it.broker_id != broker.broker_id);
         let demoted = others.find(|it| it.demotion.as_ref().is_some_and(|it| !it.report_only));
         let cause =
             demoted.map(|it| format!(" (broker {} is demoted, and needs a repair for that)", it.broker_id));
-        (false, is_needed, objection + &cause.unwrap_or_default())
+        (StopAnswer::No, objection + &cause.unwrap_or_default())
+    } else if let Some(problem) = doubt {
+        (StopAnswer::No, format!("its partitions would depend on a broker with a problem: {problem}"))
     } else if let Some(warning) = impact.and_then(StopImpact::warning) {
-        (true, is_needed, warning)
+        (StopAnswer::WithOutage, warning)
     } else {
-        (true, is_needed, "all partitions keep enough in-sync replicas".to_owned())
-    };
-    let id = u64::try_from(broker.broker_id.0).unwrap_or_default();
-    StopCheck { id, process: format!("broker {}", broker.broker_id), can_stop, is_needed, reason }
+        (StopAnswer::Yes, "all partitions keep enough in-sync replicas".to_owned())
+    }
 }
 
 /// Applies the rule by which the controller grants shutdowns to each broker that has replicas.

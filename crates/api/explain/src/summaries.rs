@@ -1,37 +1,32 @@
 //! Headline summaries of the metadata nodes and the brokers.
 
-use common::BrokerStatus;
-use http_api::ClusterImage;
-use serde::Serialize;
+use common::{BrokerStatus, TopicSummary};
+use http_api::{ClusterImage, diagnosis::ClusterTotals};
 
-use crate::{ClusterObservation, ProblemKind, StopCheck, quorum::controller, text::names};
+use crate::{ClusterObservation, StopAnswer, StopCheck, Summary, quorum::controller, text::names};
 
-const AFFECT_CLIENTS: [ProblemKind; 2] = [ProblemKind::WritesRefused, ProblemKind::NoLeader];
-
-/// A headline and its details.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Summary {
-    /// The headline.
-    pub text: String,
-    /// Details, such as which processes must not be stopped.
-    pub detail: String,
+pub(crate) fn totals(image: &ClusterImage) -> ClusterTotals {
+    let summary = TopicSummary::of(image.topics.iter().flat_map(|topic| &topic.partitions));
+    let internal_topics = image.topics.iter().filter(|topic| topic.topic_name.is_internal()).count();
+    ClusterTotals {
+        cluster_id: image.cluster_id.clone(),
+        metadata_version: image.version,
+        feature_level: image.feature_level,
+        brokers: image.brokers.clone(),
+        topics: image.topics.len() - internal_topics,
+        internal_topics,
+        partitions: summary.partitions,
+        offline_partitions: summary.offline,
+        under_replicated_partitions: summary.under_replicated,
+    }
 }
 
-/// Summarizes the quorum.
-pub fn quorum_summary(cluster: &ClusterObservation<'_>, stops: &[StopCheck]) -> Summary {
+pub(crate) fn of_quorum(cluster: &ClusterObservation<'_>, stops: &[StopCheck]) -> Summary {
     let (text, consequence) = match controller(cluster.nodes) {
         Some(leader) => {
-            let id = leader.node_id;
-            let term = leader.current_term.0;
-            (format!("Node {id} is the controller in term {term}."), "")
+            (format!("Node {} is the controller in term {}.", leader.node_id, leader.current_term), "")
         }
-        None if crate::problems(cluster).iter().any(|it| AFFECT_CLIENTS.contains(&it.kind)) => {
-            ("There is no controller.".to_owned(), "Some writes fail, and nothing can be changed. ")
-        }
-        None => {
-            ("There is no controller.".to_owned(), "Clients can read and write, but nothing can be changed. ")
-        }
+        None => ("There is no controller.".to_owned(), "Nothing can be changed. "),
     };
     let running = cluster.nodes.iter().filter(|node| node.response.is_ok() || node.is_waiting).count();
     let responses = format!("{running} of {} metadata nodes respond.", cluster.nodes.len());
@@ -49,13 +44,15 @@ pub fn brokers_summary(image: &ClusterImage, stops: &[StopCheck]) -> Summary {
 /// Names the processes of a kind that must not be stopped. Empty if that is unknown.
 fn advice(stops: &[StopCheck], kind: &str) -> String {
     let checks: Vec<&StopCheck> = stops.iter().filter(|check| check.process.starts_with(kind)).collect();
-    let needed = checks.iter().filter(|check| !check.can_stop);
-    let needed: Vec<&str> = needed.map(|check| check.process.as_str()).collect();
+    let with = |answer| checks.iter().filter(move |it| it.answer == answer).map(|it| it.process.as_str());
+    let [needed, outage] = [StopAnswer::No, StopAnswer::WithOutage].map(|it| with(it).collect::<Vec<_>>());
     if checks.is_empty() {
         String::new()
-    } else if needed.is_empty() {
-        "Any one of them can be stopped.".to_owned()
-    } else {
+    } else if !needed.is_empty() {
         format!("Do not stop {}.", names(&needed))
+    } else if !outage.is_empty() {
+        format!("A stop of {} causes an outage of some partitions.", names(&outage))
+    } else {
+        "Any one of them can be stopped.".to_owned()
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use common::{BrokerId, NodeId};
 use http_api::{
-    ClusterImage, RaftStatus, Readiness,
-    groups::{GroupInfo, GroupMember, GroupOffset},
+    Check, ClusterImage, RaftStatus,
+    evidence::{BrokerReport, GroupReport},
+    groups::GroupInfo,
 };
 use serde_json::{Value, json};
 
@@ -13,7 +14,9 @@ use super::*;
 
 mod advice;
 mod databases;
+mod evidence;
 mod internal_topics;
+mod lag;
 mod streams;
 mod workers;
 
@@ -28,39 +31,46 @@ struct TestCluster {
     brokers: Vec<Value>,
     topics: Vec<Value>,
     cluster_configs: Value,
-    readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
-    startup_settings: BTreeMap<String, String>,
-    groups: ObservedGroups,
+    reports: BTreeMap<BrokerId, Result<BrokerReport, String>>,
+    silent_links: Vec<(Component, String)>,
+    /// The name of a resource that the user may not describe.
+    hidden: Option<&'static str>,
 }
 
 impl TestCluster {
     fn healthy() -> Self {
-        let ready =
-            Readiness { ready: true, checks: vec![disk::check(disk::SpaceUnit::Bytes, 50, 100, None)] };
         Self {
             cluster_id: "test",
             nodes: (1..=3).map(|id| (id, Ok(raft_status(id, id == 1)))).collect(),
             brokers: (101..=103).map(|id| broker(id, "ONLINE")).collect(),
             topics: vec![topic("orders", json!({}), &[partition(0, Some(101), &[101, 102, 103])])],
             cluster_configs: json!({}),
-            readiness: (101..=103).map(|id| (BrokerId(id), Ok(ready.clone()))).collect(),
-            startup_settings: BTreeMap::new(),
-            groups: ObservedGroups::default(),
+            reports: (101..=103).map(|id| (BrokerId(id), Ok(BrokerReport::default()))).collect(),
+            silent_links: Vec::new(),
+            hidden: None,
         }
     }
 
+    fn report(&mut self, id: i32) -> &mut BrokerReport {
+        self.reports.get_mut(&BrokerId(id)).unwrap().as_mut().unwrap()
+    }
+
+    fn diagnosis(&self) -> Diagnosis {
+        self.observe(diagnose)
+    }
+
     fn problems(&self) -> Vec<Problem> {
-        self.observe(problems)
+        self.diagnosis().problems
     }
 
     /// The checks of all processes that cannot be stopped.
     fn needed(&self) -> Vec<String> {
-        let checks = self.observe(stop_checks).into_iter().filter(|check| !check.can_stop);
+        let checks = self.diagnosis().stops.into_iter().filter(|check| check.answer == StopAnswer::No);
         checks.map(|check| format!("{}: {}", check.process, check.reason)).collect()
     }
 
     fn answer(&self) -> Answer {
-        self.observe(|cluster| answer(cluster, &problems(cluster), &stop_checks(cluster)))
+        self.diagnosis().answer
     }
 
     /// Passes the state of the cluster to a rule.
@@ -85,9 +95,12 @@ impl TestCluster {
             now_ms: NOW_MS,
             nodes: &nodes,
             image: &image,
-            readiness: &self.readiness,
-            startup_settings: &self.startup_settings,
-            groups: &self.groups,
+            observer: Some(NodeId(1)),
+            has_all_topics: self.hidden.is_none() && !self.cluster_id.is_empty(),
+            reports: &self.reports,
+            silent_links: &self.silent_links,
+            starts: &[],
+            sees: &|resource| Some(resource.name.as_str()) != self.hidden,
         })
     }
 
@@ -99,7 +112,7 @@ impl TestCluster {
     fn stop_broker(&mut self, id: i32) {
         let broker = self.brokers.iter_mut().find(|broker| broker["brokerId"] == id).unwrap();
         broker["status"] = "OFFLINE".into();
-        self.readiness.remove(&BrokerId(id));
+        self.reports.remove(&BrokerId(id));
     }
 }
 
@@ -152,7 +165,7 @@ fn a_healthy_cluster_has_no_problems() {
 }
 
 #[test]
-fn refused_writes_are_reported_before_their_cause() {
+fn refused_writes_are_reported_below_their_cause() {
     let mut cluster = TestCluster::healthy();
     cluster.stop_broker(103);
     cluster.topics = vec![
@@ -167,12 +180,13 @@ fn refused_writes_are_reported_before_their_cause() {
     assert_eq!(
         cluster.texts(),
         [
-            "orders: writes with acks=all are refused in 1 partition (2 replicas in sync, 3 required)",
             "broker 103 is OFFLINE",
+            "orders: writes with acks=all are refused in 1 partition (2 replicas in sync, 3 required)",
             "2 partitions are under-replicated: replicas on broker 103 are not in sync",
         ]
     );
-    let refused = &problems[0];
+    assert_eq!(problems.iter().map(|it| it.caused_by).collect::<Vec<_>>(), [None, Some(0), Some(0)]);
+    let refused = &problems[1];
     assert_eq!((refused.kind, refused.value, refused.limit), (ProblemKind::WritesRefused, Some(2), Some(3)));
     let start = "dmq broker --id 103   # on its machine";
     assert_eq!(refused.next, [start, "dmq topic config orders -c min.insync.replicas=2"]);
@@ -259,23 +273,23 @@ fn full_disks_wrong_clocks_and_failed_checks_are_reported() {
     use ProblemKind::{BrokerImpaired, BrokerUnreachable, ClockWrong, DiskFull};
 
     let mut cluster = TestCluster::healthy();
-    let check = |name: &str, ok, degraded| http_api::Check {
+    let check = |name: &str, ok, degraded| Check {
         name: name.to_owned(),
         ok,
         detail: format!("detail of {name}"),
         degraded,
     };
     let checks = vec![check("clock", true, true), check("logs", false, false), check("groups", true, false)];
-    cluster.readiness.insert(BrokerId(101), Ok(Readiness { ready: false, checks }));
+    cluster.report(101).checks = checks;
     let shortage = disk::Shortage::AlmostFull { needed: 5_000_000_000 };
     let checks = vec![disk::check(disk::SpaceUnit::Bytes, 0, 100_000_000_000, Some(shortage))];
-    cluster.readiness.insert(BrokerId(102), Ok(Readiness { ready: true, checks }));
-    cluster.readiness.insert(BrokerId(103), Err("no response".to_owned()));
+    cluster.report(102).checks = checks;
+    cluster.reports.insert(BrokerId(103), Err("no response".to_owned()));
     let problems = cluster.problems();
     let kinds: Vec<ProblemKind> = problems.iter().map(|problem| problem.kind).collect();
-    assert_eq!(kinds, [ClockWrong, BrokerImpaired, DiskFull, BrokerUnreachable]);
-    assert_eq!(problems[0].text, "broker 101: detail of clock");
-    assert!(problems[2].text.starts_with("broker 102: the disk is almost full: 0 B of 100 GB are free"));
+    assert_eq!(kinds, [BrokerImpaired, DiskFull, ClockWrong, BrokerUnreachable]);
+    assert_eq!(problems[2].text, "broker 101: detail of clock");
+    assert!(problems[1].text.starts_with("broker 102: the disk is almost full: 0 B of 100 GB are free"));
     assert_eq!(problems[3].severity, Severity::Warning);
     assert!(problems.iter().all(|problem| !problem.next.is_empty()));
 }
@@ -284,7 +298,7 @@ fn full_disks_wrong_clocks_and_failed_checks_are_reported() {
 fn failed_data_directories_are_named_with_the_next_command() {
     let mut cluster = TestCluster::healthy();
     let checks = ["/disk2/dmq", "/disk3/dmq"].map(|path| disk::failed_check(path, "input/output error"));
-    cluster.readiness.insert(BrokerId(101), Ok(Readiness { ready: true, checks: checks.into() }));
+    cluster.report(101).checks = checks.into();
     let problems = cluster.problems();
     assert!(problems.iter().all(|problem| problem.kind == ProblemKind::DiskFailed));
     let texts: Vec<&str> = problems.iter().map(|problem| problem.text.as_str()).collect();
@@ -301,13 +315,13 @@ fn failed_data_directories_are_named_with_the_next_command() {
 #[test]
 fn certificates_that_expire_soon_are_warnings() {
     let mut cluster = TestCluster::healthy();
-    let check = http_api::Check {
+    let check = Check {
         name: "certificates".to_owned(),
         ok: true,
         detail: "node.crt expires in 9 days".to_owned(),
         degraded: true,
     };
-    cluster.readiness.insert(BrokerId(101), Ok(Readiness { ready: true, checks: vec![check] }));
+    cluster.report(101).checks = vec![check];
     let problems = cluster.problems();
     assert_eq!(problems.len(), 1);
     assert_eq!(
@@ -323,7 +337,8 @@ fn missing_metadata_nodes_are_distinguished_from_unreachable_ones() {
     cluster.nodes[1].1 = Err("refused".to_owned());
     let unreachable = &cluster.problems()[0];
     assert_eq!(unreachable.severity, Severity::Warning);
-    let text = "metadata node 2 responds to the controller, but not to this machine: refused";
+    let text =
+        "metadata node 2 takes part in the quorum, but does not return its state to metadata node 1: refused";
     assert_eq!(unreachable.text, text);
 
     let leader = cluster.nodes[0].1.as_mut().unwrap();
@@ -365,13 +380,24 @@ fn leaders_of_separate_quorums_are_an_error() {
 }
 
 #[test]
+fn a_node_that_the_quorum_does_not_know_is_added_once() {
+    let mut diagnosis = TestCluster::healthy().diagnosis();
+    let mut configured = TestCluster::healthy();
+    configured.nodes.push((4, Ok(RaftStatus { members: Vec::new(), ..raft_status(4, false) })));
+    configured.observe(|cluster| (0..2).for_each(|_| add_outsiders(&mut diagnosis, cluster.nodes)));
+    let [problem] = &diagnosis.problems[..] else { panic!("{diagnosis:?}") };
+    assert_eq!(problem.text, "metadata node 4 is running, but is not a member of the quorum");
+    assert!(!diagnosis.answer.healthy);
+}
+
+#[test]
 fn an_offline_broker_reports_why_it_is_refused() {
     let mut cluster = TestCluster::healthy();
-    cluster.stop_broker(103);
+    cluster.brokers[2]["status"] = "OFFLINE".into();
     let name = "registration".to_owned();
     let detail = "refused".to_owned();
-    let checks = vec![http_api::Check { name, ok: false, detail, degraded: false }];
-    cluster.readiness.insert(BrokerId(103), Ok(Readiness { ready: false, checks }));
+    let checks = vec![Check { name, ok: false, detail, degraded: false }];
+    cluster.report(103).checks = checks;
     assert_eq!(cluster.texts(), ["broker 103 is OFFLINE, but its process is running: refused"]);
 }
 
@@ -381,7 +407,7 @@ fn a_quorum_without_a_majority_has_no_controller() {
     for index in [0, 1] {
         cluster.nodes[index].1 = Err("refused".to_owned());
     }
-    let problem = &cluster.problems()[0];
+    let problem = &cluster.problems()[1];
     assert_eq!(problem.text, "there is no controller: 1 of 3 metadata nodes responds, and 2 are needed");
     assert_eq!((problem.value, problem.limit), (Some(1), Some(2)));
 
@@ -407,7 +433,7 @@ fn node_with_a_lost_database_is_reported_once_with_its_command() {
 fn slow_group(committed_ms_ago: u64) -> GroupInfo {
     serde_json::from_value(json!({
         "groupId": "billing", "groupType": "classic", "state": "Stable", "protocolType": "consumer",
-        "coordinatorId": 101, "stateText": "stable for 2 h", "protocol": "range", "generation": 1,
+        "coordinatorId": 101, "stateText": "stable for 2 h", "stateMs": 7_200_000, "protocol": "range", "generation": 1,
         "members": [
             {"memberId": "worker-1", "clientId": "worker", "clientHost": "/10.0.0.1", "assignment": []},
         ],
@@ -421,74 +447,8 @@ fn slow_group(committed_ms_ago: u64) -> GroupInfo {
     .unwrap()
 }
 
-#[test]
-fn groups_that_are_behind_are_warnings_with_a_cause() {
-    let explain = |group: GroupInfo| {
-        let mut cluster = TestCluster::healthy();
-        cluster.groups.behind = vec![group];
-        cluster.problems()
-    };
-    let stuck = &explain(slow_group(300_000))[0];
-    assert_eq!(
-        stuck.text,
-        "billing is 2 min behind (17 records) because member worker is stuck; it has not committed orders:0 \
-         for 5 min"
-    );
-    assert_eq!(stuck.severity, Severity::Warning);
-    assert_eq!(stuck.next[0], "dmq consume orders -p 0 --from 42 -n 1   # the next record");
-
-    let slow = &explain(slow_group(1_000))[0].text;
-    assert!(slow.ends_with("it is committing offsets, but has not caught up yet"), "{slow}");
-
-    let mut rebalancing = slow_group(1_000);
-    rebalancing.summary.state = "PreparingRebalance".to_owned();
-    rebalancing.state_text =
-        "rebalancing for 90.0 s, waiting for members worker-1, x and y to join".to_owned();
-    let cause = "because it has been rebalancing for 90.0 s, waiting for members worker, x and y to join";
-    assert!(explain(rebalancing)[0].text.ends_with(cause));
-
-    let mut unassigned = slow_group(1_000);
-    unassigned.offsets[0].member_id = None;
-    assert!(explain(unassigned)[0].text.ends_with("orders:0 is not assigned to any member"));
-
-    let mut abandoned = slow_group(1_000);
-    abandoned.members.clear();
-    assert!(explain(abandoned)[0].text.ends_with("it has no members"));
-
-    let mut missed = slow_group(1_000);
-    missed.offsets[0].log_start_offset = Some(50);
-    assert!(explain(missed)[0].text.ends_with("; it missed 8 deleted records"));
-
-    let mut caught_up = slow_group(1_000);
-    caught_up.offsets.remove(0);
-    assert_eq!(explain(caught_up), []);
-}
-
-#[test]
-fn a_stuck_member_is_explained_with_its_first_partition() {
-    let mut group = slow_group(300_000);
-    group.offsets[1] = GroupOffset { partition: 1, lag_ms: Some(150_012), ..group.offsets[0].clone() };
-    group.members.push(GroupMember { member_id: "worker-2".to_owned(), ..group.members[0].clone() });
-    let explanation = groups::explain(&group, NOW_MS);
-    // Both members have the same client id.
-    let cause = "member worker-1 is stuck; it has not committed orders:0 and 1 other partition for 5 min";
-    assert!(explanation.text.ends_with(cause), "{explanation:?}");
-    assert!(explanation.next[0].starts_with("dmq consume orders -p 0 "), "{explanation:?}");
-}
-
-#[test]
-fn a_member_that_repeats_its_commit_is_stuck() {
-    let explain = |unchanged_ms: u64| {
-        let mut group = slow_group(1_000);
-        group.offsets[0].unchanged_since = i64::try_from(NOW_MS - unchanged_ms).ok();
-        groups::explain(&group, NOW_MS).text
-    };
-    let stuck = explain(300_000);
-    assert!(
-        stuck.ends_with("worker is stuck; it has not changed its offset in orders:0 for 5 min"),
-        "{stuck}"
-    );
-    assert!(explain(20_000).ends_with("it is committing offsets, but has not caught up yet"));
+fn explain_group(group: &GroupInfo) -> http_api::groups::GroupExplanation {
+    groups::explain(group, &groups::GroupEvidence::default(), NOW_MS)
 }
 
 #[test]
@@ -504,10 +464,16 @@ fn a_cluster_without_brokers_does_not_work() {
 #[test]
 fn further_and_unknown_groups_are_mentioned() {
     let mut cluster = TestCluster::healthy();
-    cluster.groups = ObservedGroups { others: 2, error: Some("no coordinator".into()), ..Default::default() };
+    cluster.hidden = Some("c");
+    let others = ["a", "b", "c"].map(http_api::diagnosis::Resource::topic).into();
+    cluster.report(101).groups =
+        GroupReport { others, error: Some("no coordinator".into()), ..Default::default() };
     assert_eq!(
         cluster.texts(),
-        ["2 more groups are more than 60 s behind", "the lag of consumer groups is unknown: no coordinator",]
+        [
+            "2 more groups are behind or not ready, or skipped records",
+            "the lag of some consumer groups of broker 101 is unknown: no coordinator",
+        ]
     );
 }
 
@@ -553,8 +519,8 @@ fn the_quorum_and_the_brokers_have_headlines() {
     let mut cluster = TestCluster::healthy();
     let summaries = |cluster: &TestCluster| {
         cluster.observe(|cluster| {
-            let stops = stop_checks(cluster);
-            let all = [quorum_summary(cluster, &stops), brokers_summary(cluster.image, &stops)];
+            let Diagnosis { stops, quorum_summary, .. } = diagnose(cluster);
+            let all = [quorum_summary, brokers_summary(cluster.image, &stops)];
             all.map(|summary| format!("{} {}", summary.text, summary.detail))
         })
     };
@@ -567,7 +533,7 @@ fn the_quorum_and_the_brokers_have_headlines() {
     cluster.nodes[0].1 = Err("refused".to_owned());
     cluster.stop_broker(103);
     let [quorum, brokers] = summaries(&cluster);
-    let expected = "There is no controller. Clients can read and write, but nothing can be changed. 2 of 3 \
+    let expected = "There is no controller. Nothing can be changed. 2 of 3 \
                     metadata nodes respond. Do not stop metadata node 1, metadata node 2 and metadata node 3.";
     assert_eq!(quorum, expected);
     assert_eq!(brokers, "2 of 3 brokers are online. Do not stop broker 101 and broker 102.");
@@ -614,13 +580,14 @@ fn the_consequence_of_a_stop_depends_on_the_remaining_replicas() {
 }
 
 #[test]
-fn a_partition_that_can_never_spare_a_replica_does_not_prevent_a_stop() {
+fn a_partition_that_can_never_spare_a_replica_allows_a_stop_with_an_outage() {
     let mut cluster = TestCluster::healthy();
     let mut single = partition(0, Some(101), &[101]);
     single["replicas"] = json!([101]);
     cluster.topics = vec![topic("scratch", json!({}), &[single])];
     assert_eq!(cluster.needed(), [""; 0]);
-    let check = cluster.observe(stop_checks).into_iter().find(|check| check.id == 101).unwrap();
+    let check = cluster.diagnosis().stops.into_iter().find(|check| check.id == 101).unwrap();
+    assert_eq!(check.answer, StopAnswer::WithOutage);
     assert!(
         check.reason.starts_with("1 partition would not be available, for example scratch:0"),
         "{check:?}"
@@ -631,8 +598,8 @@ fn a_partition_that_can_never_spare_a_replica_does_not_prevent_a_stop() {
 
 #[test]
 fn brokers_have_no_stop_check_if_topics_may_be_hidden() {
-    let cluster = TestCluster { cluster_id: "", ..TestCluster::healthy() };
-    let stops = cluster.observe(stop_checks);
+    let cluster = TestCluster { hidden: Some("payroll"), ..TestCluster::healthy() };
+    let stops = cluster.diagnosis().stops;
     let processes: Vec<&str> = stops.iter().map(|check| check.process.as_str()).collect();
     assert_eq!(processes, ["metadata node 1", "metadata node 2", "metadata node 3"]);
     assert_eq!(cluster.observe(|it| brokers_summary(it.image, &stops)).detail, "");
@@ -653,7 +620,7 @@ fn nothing_is_claimed_about_a_cluster_that_does_not_respond() {
 
     cluster.nodes.iter_mut().for_each(|(_, response)| *response = Err("refused".to_owned()));
     let text = "there is no controller: 0 of 3 metadata nodes respond, and 2 are needed";
-    assert_eq!(cluster.texts()[0], text);
+    assert_eq!(cluster.texts()[1], text);
     let answer = cluster.answer();
     assert_eq!(answer.severity, Some(Severity::Error));
     assert_eq!(answer.text, "No metadata node responds, so the state of the cluster is unknown.");
@@ -664,11 +631,10 @@ fn groups_that_keep_up_are_explained() {
     let text = |change: fn(&mut GroupInfo)| {
         let mut group = slow_group(1_000);
         change(&mut group);
-        let explanation = groups::explain(&group, NOW_MS);
+        let explanation = explain_group(&group);
         assert!(explanation.healthy || !explanation.next.is_empty());
         explanation.text
     };
-    assert!(text(|_| ()).starts_with("billing is 2 min behind (17 records); "));
     let share = text(|group| {
         group.summary.group_type = "share".to_owned();
         group.offsets.clear();
@@ -703,7 +669,7 @@ fn the_explanation_of_a_topic_has_only_its_own_problems() {
     cluster.stop_broker(103);
     cluster.topics.push(topic("logs", json!({}), &[partition(0, Some(101), &[101])]));
     let explain = |cluster: &TestCluster, index: usize| {
-        cluster.observe(|it| Explanation::of_topic(it.image, &it.image.topics[index]))
+        cluster.observe(|it| Explanation::of_topic(it.image, &it.image.topics[index], &[]))
     };
     let orders = explain(&cluster, 0);
     let logs = explain(&cluster, 1);
@@ -722,12 +688,10 @@ fn the_explanation_of_a_broker_has_its_problems_and_its_stop_check() {
     let mut cluster = TestCluster::healthy();
     cluster.topics = vec![topic("orders", json!({}), &[partition(0, Some(101), &[101, 102])])];
     let explain = |cluster: &TestCluster, index: usize| {
-        cluster.observe(|it| {
-            Explanation::of_broker(it.image, &it.image.brokers[index], it.readiness, &stop_checks(it), NOW_MS)
-        })
+        cluster.observe(|it| Explanation::of_broker(it.image, &it.image.brokers[index], &diagnose(it)))
     };
     let needed = explain(&cluster, 0);
-    assert!(needed.healthy && !needed.stop.unwrap().can_stop);
+    assert!(needed.healthy && needed.stop.unwrap().answer == StopAnswer::No);
     assert_eq!(needed.text, "broker 101 is ONLINE and leads 1 partition");
     assert_eq!(kinds_in(&explain(&cluster, 2)), [ProblemKind::UnderReplicated]);
     cluster.stop_broker(103);
@@ -738,9 +702,7 @@ fn the_explanation_of_a_broker_has_its_problems_and_its_stop_check() {
 
 #[test]
 fn a_cluster_is_healthy_only_with_its_metadata_and_without_errors() {
-    let explain = |cluster: &TestCluster| {
-        cluster.observe(|it| Explanation::of_cluster(it.image, &cluster.answer(), &problems(it)))
-    };
+    let explain = |cluster: &TestCluster| Explanation::of_cluster(&cluster.diagnosis());
     let mut cluster = TestCluster::healthy();
     let healthy = explain(&cluster);
     assert!(healthy.healthy && healthy.text.starts_with("Healthy. All replicas are in sync."), "{healthy:?}");

@@ -33,6 +33,20 @@ pub fn duration(ms: u64) -> String {
     }
 }
 
+/// Formats a short time, given in microseconds.
+pub(crate) fn short_time(us: u64) -> String {
+    match us {
+        ..10_000 => format!("{}.{} ms", us / 1_000, us / 100 % 10),
+        10_000..1_000_000 => format!("{} ms", us / 1_000),
+        _ => duration(us / 1_000),
+    }
+}
+
+/// Returns `broker 101 and broker 102`.
+pub(crate) fn broker_names<'a>(ids: impl IntoIterator<Item = &'a BrokerId>) -> String {
+    names(&ids.into_iter().map(|id| format!("broker {id}")).collect::<Vec<_>>())
+}
+
 /// Formats a size in its largest suitable unit, with one decimal place for values below 10.
 pub fn size(bytes: u64) -> String {
     const UNITS: [(u64, &str); 4] =

@@ -20,6 +20,11 @@ pub(crate) struct Workload {
 impl Workload {
     /// Returns both rates and the conclusion, without a final full stop.
     pub(crate) fn describe(&self) -> String {
+        self.describe_with("Add workers")
+    }
+
+    /// `remedy` is the conclusion if the work falls further behind.
+    pub(crate) fn describe_with(&self, remedy: &str) -> String {
         let Self { worker, item, workers, period_ms, finished, written, backlog } = *self;
         let verb = if workers == 1 { "finishes" } else { "finish" };
         let rate = |events: u64, unit_ms: u64| {
@@ -35,7 +40,7 @@ impl Workload {
         let producers = if written == 0 { "nothing".to_owned() } else { format!("{number}/{unit}") };
         let outlook = match backlog.saturating_mul(period_ms).checked_div(finished.saturating_sub(written)) {
             Some(ms) => format!("It catches up in about {}", duration(ms)),
-            None => "Add workers".to_owned(),
+            None => remedy.to_owned(),
         };
         format!("{work}; producers write {producers}. {outlook}")
     }

@@ -4,6 +4,7 @@ use common::{
     Broker, BrokerCapacity, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, Demotion, DirectoryId,
     DirectoryStamp, Endpoint, IncarnationId, Listener, MetadataVersion,
 };
+use metadata_core::health::BrokerCondition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -113,6 +114,10 @@ pub struct BrokerInfo {
     /// Set while the cluster goes around the broker, because it is slow or half connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub demotion: Option<Box<Demotion>>,
+    /// The present state of a broker that is demoted or has a symptom. Only the controller returns
+    /// it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<BrokerCondition>,
     /// Whether the broker gets no new replicas, because it has the setting `cordoned.log.dirs`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cordoned: bool,
@@ -154,6 +159,7 @@ impl BrokerInfo {
             capacity: broker.capacity,
             status: broker.status,
             demotion: broker.demotion.clone(),
+            condition: None,
             cordoned: false,
             last_heartbeat: None,
             metadata_version: None,

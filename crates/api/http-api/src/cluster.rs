@@ -64,6 +64,31 @@ pub struct ClusterImage {
     pub active_metadata_nodes: Vec<RaftMember>,
 }
 
+/// An image without a cluster id, which stands for unknown metadata.
+impl Default for ClusterImage {
+    fn default() -> Self {
+        Self {
+            cluster_id: ClusterId(String::new()),
+            quorum_id: None,
+            changed_at: None,
+            timeline: None,
+            version: Default::default(),
+            full: true,
+            controller_leader_id: None,
+            controller_info: None,
+            brokers: Vec::new(),
+            broker_configs: Default::default(),
+            group_configs: BTreeMap::new(),
+            access: Default::default(),
+            feature_level: 0,
+            topics: Vec::new(),
+            deleted_topics: Vec::new(),
+            total_partitions: 0,
+            active_metadata_nodes: Vec::new(),
+        }
+    }
+}
+
 /// ACLs, users and quotas. Only brokers receive user secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

@@ -1,7 +1,7 @@
 //! Consumer groups: members, committed offsets, lag and offset resets. Any broker serves these
 //! requests.
 
-use common::BrokerId;
+use common::{BrokerId, DepartureReason};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -107,6 +107,9 @@ pub struct GroupInfo {
     pub summary: GroupSummary,
     /// Description of the state: `rebalancing for 2.1 s, waiting for member x`.
     pub state_text: String,
+    /// The time for which the group has been in this state.
+    #[serde(default)]
+    pub state_ms: u64,
     /// The assignor or protocol of the current generation. Empty if the group has no generation.
     pub protocol: String,
     /// Generation of a classic group, or epoch of a group of another type.
@@ -119,7 +122,8 @@ pub struct GroupInfo {
     /// Partitions that have a committed offset or are assigned to a member.
     pub offsets: Vec<GroupOffset>,
     /// Total number of committed records that the group has not consumed. Partitions whose end
-    /// offset is unknown are not counted.
+    /// offset is unknown are not counted, so this is only a lower bound if an entry of `offsets`
+    /// has an `offset` but no `lag`.
     pub lag: i64,
     /// The REST workers of a share group, which are not members. Absent for other groups, for
     /// groups without lag, and if a partition leader does not respond.
@@ -128,9 +132,29 @@ pub struct GroupInfo {
     /// The conditions that the coordinator reports to the members of a streams group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statuses: Vec<StreamsStatus>,
+    /// The last members that have left under this coordinator, oldest first. At most 32.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub departures: Vec<Departure>,
     /// Whether the group keeps up, and the reason if it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<GroupExplanation>,
+}
+
+/// A member that has left its group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Departure {
+    /// The first 64 bytes of its client id.
+    pub client_id: String,
+    /// Why it is no longer a member.
+    pub reason: DepartureReason,
+    /// The time since then.
+    pub ago_ms: u64,
+    /// The duration of its membership. Absent if it joined before the first departure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stayed_ms: Option<u64>,
+    /// Its rebalance timeout, which clients take from `max.poll.interval.ms`.
+    pub poll_interval_ms: u64,
 }
 
 /// A condition of a streams group, such as the reason for the state `NotReady`.
@@ -182,7 +206,7 @@ pub struct GroupWorkers {
 }
 
 /// A short explanation of the state of a group or a job queue.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupExplanation {
     /// Whether the group keeps up with the producers.
@@ -192,6 +216,26 @@ pub struct GroupExplanation {
     /// Shell commands that solve the problem or show its details, most useful first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub next: Vec<String>,
+    /// The record that the group does not pass, if the evidence points to one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record: Option<BlockingRecord>,
+    /// The transaction that the group waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactional_id: Option<String>,
+    /// Findings that may be harmless, as sentences without a full stop.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+}
+
+/// The record at which a group has stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct BlockingRecord {
+    /// Name of the topic.
+    pub topic: String,
+    /// Partition id.
+    pub partition: i32,
+    /// Offset of the record.
+    pub offset: i64,
 }
 
 /// A member of a consumer group.
@@ -207,12 +251,28 @@ pub struct GroupMember {
     pub client_id: String,
     /// Address of the client.
     pub client_host: String,
+    /// The topics that a consumer has subscribed to by name. Empty during a classic rebalance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subscription: Vec<String>,
     /// Assigned partitions. Empty if the protocol type uses its own assignment format. In a
     /// streams group, the partitions that the active tasks read.
     pub assignment: Vec<AssignedTopic>,
+    /// Set if a member of a classic group has sent no heartbeat for 15 s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silence: Option<MemberSilence>,
     /// The process and the tasks of a member of a streams group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streams: Option<StreamsMember>,
+}
+
+/// A member that keeps its partitions without heartbeats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSilence {
+    /// The time since its last heartbeat.
+    pub for_ms: u64,
+    /// The time after which the coordinator removes it.
+    pub session_timeout_ms: u64,
 }
 
 /// A member of a streams group, which is one thread of a Kafka Streams application.
@@ -275,6 +335,12 @@ pub struct GroupOffset {
     /// change, a later time may be reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchanged_since: Option<i64>,
+    /// The records that the group has skipped in this partition, because they were deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<i64>,
+    /// When it last skipped some, in Unix milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped_at: Option<i64>,
     /// First offset of the partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_start_offset: Option<i64>,

@@ -69,6 +69,9 @@ impl Check {
     /// The name of the check that fails until a broker has joined the ISRs of its replicas.
     pub const IN_SYNC: &str = "in-sync";
 
+    /// The end of the detail of the check `certificates` once a certificate is no longer valid.
+    pub const HAS_EXPIRED: &str = "has expired";
+
     /// The names of a broker's checks of its link to the controller. They fail until the broker has
     /// joined its ISRs. Afterwards they are only degraded.
     pub const LINK: [&str; 4] = ["controller", "registration", "heartbeat", "metadata"];

@@ -97,6 +97,12 @@ pub struct RaftStatus {
     /// Absent if it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The duration of the commits of its database, if each has taken at least 100 ms for 8 s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_commit_ms: Option<u64>,
+    /// The readiness check of the node's certificates, if one expires soon.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificates: Option<crate::Check>,
     /// Members that run without their database, and must be replaced. The leader reports all of
     /// them; any other node reports only itself. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -434,7 +434,8 @@ pub struct ClientInfo {
 pub struct TopicWriters {
     /// The clients, busiest first.
     pub writers: Vec<TopicWriter>,
-    /// Leaders that did not respond. The records that they received are missing.
+    /// Leaders that did not respond, and the replicas of partitions without a leader. The records
+    /// that they received are missing.
     pub missing_brokers: Vec<BrokerId>,
 }
 

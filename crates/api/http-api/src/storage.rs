@@ -180,11 +180,14 @@ pub struct DiskStatus {
     pub total_bytes: Option<u64>,
     /// Free space of the disk in bytes.
     pub free_bytes: Option<u64>,
+    /// Set while the disk is full or almost full, of bytes or of inodes.
+    pub shortage: Option<String>,
     /// Bytes per second that the disk has lost in the last minute. Negative if it has gained space.
     pub growth: Option<i64>,
     /// Set while the disk is about to fill.
     pub forecast: Option<DiskForecast>,
-    /// Size of the replicas in the directory in bytes, by topic.
+    /// Size of the replicas in the directory in bytes, by topic. The entry `(others)` is the sum of
+    /// the topics that the user may not describe.
     pub topics: BTreeMap<String, u64>,
 }
 

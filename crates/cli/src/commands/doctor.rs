@@ -1,13 +1,14 @@
-//! `dmq doctor`: diagnoses cluster problems and checks whether Kafka clients on this machine can
-//! connect.
+//! `dmq doctor`: lists the problems of the cluster, and adds what only this machine can see: its
+//! clock, and its connections to the metadata nodes and to each listener.
 
 use std::{
+    collections::BTreeMap,
     io::{self, Write},
     time::Duration,
 };
 
-use common::{BrokerId, BrokerStatus, Endpoint};
-use explain::{Problem, Severity};
+use common::{BrokerId, BrokerStatus, Endpoint, ListenerName};
+use explain::{Problem, ProblemKind, Severity};
 use futures_util::future::join_all;
 use http_api::BrokerInfo;
 use kafka_client::{Connection, ConnectionOptions};
@@ -15,7 +16,7 @@ use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
 
-use super::cluster::status::CollectedCluster;
+use super::cluster::status::diagnose;
 use crate::{
     connection::ConnectionArgs,
     exit::{Exit, Failure},
@@ -46,17 +47,32 @@ struct Diagnosis(Vec<Finding>);
 
 /// Runs all checks. Fails if one of them finds an error.
 pub(crate) async fn run(connection: &ConnectionArgs) -> Result<(), Failure> {
-    let cluster = CollectedCluster::collect(connection, true).await?;
-    let mut findings: Vec<Finding> = cluster.problems(connection).into_iter().map(of_problem).collect();
+    let (nodes, diagnosis) = diagnose(connection).await?;
+    let mut findings: Vec<Finding> = diagnosis.problems.iter().cloned().map(of_problem).collect();
     if findings.is_empty() {
-        findings.push(Finding::fine("the cluster is healthy".to_owned()));
+        let answer = &diagnosis.answer;
+        let text = if answer.healthy { "the cluster is healthy" } else { &answer.text };
+        findings.push(Finding { severity: answer.severity, text: text.to_owned(), next: Vec::new() });
     }
-    if let Ok(controller) = connection.client()?.call(&api::controller()).await {
+    for node in nodes.observed() {
+        let name = node.name();
+        if let Some(error) =
+            node.response.err().filter(|_| diagnosis.problems.iter().all(|it| it.subject != name))
+        {
+            let text = format!("{name} responds to the cluster, but not to this machine: {error}");
+            findings.push(Finding { severity: Some(Severity::Warning), text, next: Vec::new() });
+        }
+    }
+    if diagnosis.controller_id.is_some()
+        && let Ok(controller) = connection.client()?.call(&api::controller()).await
+    {
         findings.push(of_clocks(clock::unix_ms(), controller.timestamp));
     }
-    let online = cluster.brokers().iter().filter(|broker| broker.status == BrokerStatus::Online);
-    findings.extend(join_all(online.map(check_listeners)).await.into_iter().flatten());
-    let has_error = findings.iter().any(|finding| finding.severity == Some(Severity::Error));
+    let brokers = diagnosis.cluster.iter().flat_map(|cluster| &cluster.brokers);
+    let online = brokers.filter(|broker| broker.status == BrokerStatus::Online);
+    findings.extend(of_listeners(join_all(online.flat_map(try_listeners)).await, &diagnosis.problems));
+    let has_error =
+        !diagnosis.answer.healthy || findings.iter().any(|it| it.severity == Some(Severity::Error));
     connection.output.emit(&Diagnosis(findings))?;
     if has_error { Err(Failure::new(Exit::Failed, String::new())) } else { Ok(()) }
 }
@@ -67,7 +83,8 @@ impl Finding {
     }
 }
 
-fn of_problem(Problem { severity, text, next, .. }: Problem) -> Finding {
+fn of_problem(Problem { severity, text, next, caused_by, .. }: Problem) -> Finding {
+    let text = if caused_by.is_some() { format!("  as a result, {text}") } else { text };
     Finding { severity: Some(severity), text, next }
 }
 
@@ -85,37 +102,66 @@ fn of_clocks(here: u64, there: u64) -> Finding {
     Finding { severity: Some(Severity::Warning), text, next: Vec::new() }
 }
 
-/// Connects to all Kafka listeners of a broker. `None` if it has none.
-async fn check_listeners(broker: &BrokerInfo) -> Option<Finding> {
-    let checks = broker.kafka_addresses().into_iter().map(|address| async {
-        let options =
-            ConnectionOptions { connection_setup_timeout: LISTENER_TIMEOUT, ..ConnectionOptions::default() };
-        let opened = Connection::open(&address.clone().into(), &options).await;
-        (address, opened.map(drop).map_err(|error| error.to_string()))
-    });
-    of_listeners(broker.broker_id, join_all(checks).await)
+/// An attempt to connect to a Kafka listener.
+struct Attempt {
+    listener: ListenerName,
+    broker: BrokerId,
+    address: Endpoint,
+    error: Option<String>,
 }
 
-/// One reachable listener is enough, since the others may serve other networks.
-fn of_listeners(broker: BrokerId, results: Vec<(Endpoint, Result<(), String>)>) -> Option<Finding> {
-    let reached = results.iter().filter(|(_, result)| result.is_ok());
-    let reached: Vec<String> = reached.map(|(address, _)| address.to_string()).collect();
-    if !reached.is_empty() {
-        let text =
-            format!("Kafka clients on this machine can use broker {broker} at {}", comma_separated(reached));
-        return Some(Finding::fine(text));
-    }
-    let (_, error) = results.into_iter().next()?;
-    let reason = error.err().unwrap_or_default();
-    let text = format!(
-        "Kafka clients on this machine cannot use broker {broker}: {reason}; they must be able to reach \
-         the `advertisedHost` in services.json"
-    );
-    Some(Finding {
-        severity: Some(Severity::Error),
-        text,
-        next: vec![format!("dmq broker describe {broker}")],
+fn try_listeners(broker: &BrokerInfo) -> impl Iterator<Item = impl Future<Output = Attempt>> {
+    // A registration without a list has one listener.
+    let names = broker.listeners.iter().map(|it| it.name.clone()).chain([ListenerName::PLAINTEXT]);
+    names.zip(broker.kafka_addresses()).map(|(listener, address)| async {
+        let options =
+            ConnectionOptions { connection_setup_timeout: LISTENER_TIMEOUT, ..ConnectionOptions::default() };
+        let error = Connection::open(&address.clone().into(), &options).await.err().map(|it| it.to_string());
+        Attempt { listener, broker: broker.broker_id, address, error }
     })
+}
+
+/// A client needs one listener on all brokers. A listener that works on none of them may serve
+/// another network, but one that works on only some is broken.
+fn of_listeners(attempts: Vec<Attempt>, problems: &[Problem]) -> Vec<Finding> {
+    let advice = |broker: BrokerId| {
+        // The addresses are not the cause if the cluster cannot reach the broker either.
+        let is_down = problems.iter().any(|it| {
+            matches!(it.kind, ProblemKind::BrokerOffline | ProblemKind::BrokerUnreachable)
+                && it.subject == format!("broker {broker}")
+        });
+        (!is_down).then(|| format!("dmq broker describe {broker}   # check its advertised addresses"))
+    };
+    let has_reached_any = attempts.iter().any(|it| it.error.is_none());
+    let mut listeners: BTreeMap<&ListenerName, Vec<&Attempt>> = BTreeMap::new();
+    attempts.iter().for_each(|it| listeners.entry(&it.listener).or_default().push(it));
+    let mut findings = Vec::new();
+    for (name, attempts) in listeners {
+        let (working, failed): (Vec<&Attempt>, Vec<_>) =
+            attempts.into_iter().partition(|it| it.error.is_none());
+        if failed.is_empty() {
+            let addresses = comma_separated(working.iter().map(|it| &it.address));
+            findings.push(Finding::fine(format!(
+                "Kafka clients on this machine can use listener {name} at {addresses}"
+            )));
+        } else if working.is_empty() && has_reached_any {
+            let text =
+                format!("this machine reaches listener {name} on no broker; it may serve another network");
+            findings.push(Finding::fine(text));
+        } else {
+            let others = working.first().map(|it| format!(", although it works on broker {}", it.broker));
+            let others = others.unwrap_or_default();
+            findings.extend(failed.into_iter().map(|Attempt { broker, address, error, .. }| Finding {
+                severity: Some(Severity::Error),
+                text: format!(
+                    "Kafka clients on this machine cannot use listener {name} of broker {broker} at {address}{others}: {}",
+                    error.as_deref().unwrap_or_default()
+                ),
+                next: advice(*broker).into_iter().collect(),
+            }));
+        }
+    }
+    findings
 }
 
 impl Render for Diagnosis {
@@ -140,16 +186,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_reachable_listener_is_enough() {
-        let address = |host: &str| Endpoint::new(host, 9092);
-        let refused = || Err("connection refused".to_owned());
-        let check = |results| of_listeners(BrokerId(101), results).unwrap();
-        let found = check(vec![(address("internal"), refused()), (address("localhost"), Ok(()))]);
-        assert_eq!((found.severity, found.text.contains("at localhost:9092")), (None, true), "{found:?}");
-        let found = check(vec![(address("internal"), refused())]);
-        assert_eq!(found.severity, Some(Severity::Error));
-        assert!(found.text.contains("connection refused; they must"), "{found:?}");
-        assert_eq!(of_listeners(BrokerId(101), Vec::new()), None);
+    fn a_listener_must_work_on_all_brokers_or_on_none() {
+        let errors = |results: [(&str, i32, bool); 4]| {
+            let attempts = results.map(|(name, broker, works)| Attempt {
+                listener: common::ListenerName::new(name).unwrap(),
+                broker: BrokerId(broker),
+                address: Endpoint::new("host", 9092),
+                error: (!works).then(|| "connection refused".to_owned()),
+            });
+            let findings = of_listeners(attempts.into(), &[]).into_iter();
+            findings.filter(|it| it.severity.is_some()).map(|it| it.text).collect::<Vec<_>>()
+        };
+        let with = |internal, [first, second]: [bool; 2]| {
+            errors([
+                ("INTERNAL", 1, internal),
+                ("INTERNAL", 2, internal),
+                ("APPS", 1, first),
+                ("APPS", 2, second),
+            ])
+        };
+        assert_eq!(with(false, [true, true]), [""; 0]);
+        assert_eq!(
+            with(true, [true, false]),
+            [
+                "Kafka clients on this machine cannot use listener APPS of broker 2 at host:9092, although it works \
+              on broker 1: connection refused"
+            ]
+        );
+        assert_eq!(with(false, [false, false]).len(), 4);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use common::NodeId;
 use explain::ObservedNode;
 use http_api::{
-    RaftLogEntry, RaftMember, RaftStatus,
+    ErrorCode, RaftLogEntry, RaftMember, RaftStatus,
     members::{AddMemberRequest, TransferLeaderRequest},
     query::RaftLogQuery,
 };
@@ -172,6 +172,7 @@ impl RaftCommand {
                     sleep(Duration::from_millis(200)).await;
                     view = QuorumView::fetch(&http, &nodes).await;
                 }
+                view.check_access()?;
                 connection.output.emit(&view)?;
                 view.check_leader()
             }
@@ -238,6 +239,9 @@ pub(crate) struct NodeView {
     /// Whether the node runs, but cannot open its database.
     #[serde(skip)]
     pub(crate) is_waiting: bool,
+    /// Set if the node has responded with an error.
+    #[serde(skip)]
+    code: Option<ErrorCode>,
 }
 
 impl NodeView {
@@ -259,6 +263,7 @@ impl QuorumView {
         let nodes = survey::quorum(http, urls.iter().map(|url| (None, url.clone())).collect()).await;
         let for_output = |node: survey::NodeView| NodeView {
             is_waiting: node.observed().is_waiting,
+            code: node.code,
             node_id: node.id,
             url: node.url,
             error: node.response.as_ref().err().cloned(),
@@ -315,6 +320,16 @@ impl QuorumView {
         2 * self.problems().count() < self.0.len()
     }
 
+    /// Fails if no node has returned its state, and one has refused the user.
+    pub(crate) fn check_access(&self) -> Result<(), Failure> {
+        let is_denial =
+            |code| matches!(code, Some(ErrorCode::NotAuthenticated | ErrorCode::PermissionDenied));
+        match self.0.iter().find(|node| is_denial(node.code)).and_then(|node| node.error.as_ref()) {
+            Some(denial) if self.newest().is_none() => Err(Failure::failed(denial)),
+            _ => Ok(()),
+        }
+    }
+
     /// Fails if the quorum has no leader, or if the nodes form several quorums.
     fn check_leader(&self) -> Result<(), Failure> {
         if let Some(problem) = explain::separate_quorums(&self.observed()) {
@@ -322,6 +337,10 @@ impl QuorumView {
         }
         match self.leader() {
             Some(_) => Ok(()),
+            None if self.0.iter().all(|node| node.status.is_none() && node.code.is_none()) => {
+                let error = self.0.iter().find_map(|node| node.error.as_deref()).unwrap_or("no response");
+                Err(Failure::new(Exit::Unavailable, format!("no metadata node responds: {error}")))
+            }
             None => Err(Failure::new(Exit::Unavailable, "the quorum has no leader")),
         }
     }

@@ -186,6 +186,9 @@ fn advise_on_alternatives(words: &[&str]) -> Option<String> {
             let topic = shell_word(topic);
             format!("use `dmq allow {user} produce {topic} && dmq allow {user} consume {topic}`")
         }
+        ["client" | "clients" | "connection" | "connections", "kill" | "disconnect" | "block", ..] => {
+            "`dmq cluster clients` lists the clients, and `dmq quota` limits them".to_owned()
+        }
         ["clients" | "connections", ..] | ["client", "list" | "ls", ..] => {
             "use `dmq cluster clients`".to_owned()
         }

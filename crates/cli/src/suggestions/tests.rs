@@ -477,6 +477,7 @@ fn advice_replaces_commands_that_dmq_does_not_need() {
         ("delete-key a k", "`dmq produce a --key k --tombstone`"),
         ("produce a -K: --tombstone", "`dmq produce a --empty-as-null -K:`"),
         ("client list", "`dmq cluster clients`"),
+        ("client kill x", "`dmq quota`"),
         ("kafka-storage.sh format", "`dmq cluster init HOST HOST HOST`"),
         ("init", "`dmq cluster init HOST HOST HOST`"),
         ("deploy", "`dmq cluster init HOST HOST HOST`"),

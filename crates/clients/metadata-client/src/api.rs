@@ -72,6 +72,11 @@ pub fn readyz() -> Call<Readiness> {
     Call::read(format!("{}?verbose=true", routes::READYZ.path))
 }
 
+/// `GET /api/v1/problems`. The node can wait some seconds for processes that do not respond.
+pub fn problems() -> Call<http_api::diagnosis::Diagnosis> {
+    Call::to(&routes::LIST_PROBLEMS, &[]).timeout(std::time::Duration::from_secs(25))
+}
+
 /// Returns the state of a broker and its replicas.
 pub fn storage_status() -> Call<http_api::StorageStatus> {
     Call::to(&routes::STORAGE_STATUS, &[])

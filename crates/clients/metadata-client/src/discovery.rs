@@ -23,7 +23,7 @@ use crate::{
     http::HttpClient,
 };
 
-/// How long to wait for a node's response.
+/// How long to wait for a node's response, by default or after another node has responded.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long to wait for better responses after the first one has arrived.
@@ -44,12 +44,19 @@ pub struct Controller {
 pub struct ControllerDiscovery {
     http: HttpClient,
     nodes: std::sync::Arc<[String]>,
+    timeout: Duration,
 }
 
 impl ControllerDiscovery {
     /// Creates a discovery client. `nodes` are the base URLs of all metadata nodes.
     pub fn new(http: HttpClient, nodes: impl IntoIterator<Item = String>) -> Self {
-        Self { http, nodes: nodes.into_iter().map(|url| url.trim_end_matches('/').to_owned()).collect() }
+        let nodes = nodes.into_iter().map(|url| url.trim_end_matches('/').to_owned()).collect();
+        Self { http, nodes, timeout: NODE_TIMEOUT }
+    }
+
+    /// Waits this long for the first response.
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: timeout.max(NODE_TIMEOUT), ..self }
     }
 
     /// Returns the base URLs of all metadata nodes.
@@ -57,7 +64,7 @@ impl ControllerDiscovery {
         &self.nodes
     }
 
-    /// Asks all nodes once. Usually takes about a millisecond, and at most about a second.
+    /// Asks all nodes once. Usually takes about a millisecond, and by default at most a second.
     pub fn find(&self) -> BoxFuture<'_, Result<Controller, DiscoveryError>> {
         Box::pin(self.ask_all())
     }
@@ -70,13 +77,19 @@ impl ControllerDiscovery {
         let mut rival: Option<Controller> = None;
         let mut failures = Vec::new();
         let mut refused_login = None;
+        let mut has_response = false;
         // The first response resets this timer.
         let mut settled = std::pin::pin!(tokio::time::sleep(NODE_TIMEOUT));
         loop {
             let response = tokio::select! {
                 response = requests.next() => response,
-                () = settled.as_mut(), if best.is_some() => None,
+                () = settled.as_mut(), if has_response => None,
             };
+            if !has_response && !matches!(response, Some(Err((_, CallError::NoResponse(_))))) {
+                // The network works, so a node that hangs does not get a longer timeout.
+                has_response = true;
+                settled.as_mut().reset(tokio::time::Instant::now() + NODE_TIMEOUT + SETTLE_TIME);
+            }
             match response {
                 None => break,
                 Some(Err((node, CallError::Problem(problem)))) => {
@@ -120,7 +133,7 @@ impl ControllerDiscovery {
 
     /// Asks one node. If it does not report a controller, returns its URL along with the error.
     async fn ask<'a>(&self, node: &'a str) -> Result<Controller, (&'a str, CallError)> {
-        let response = api::controller().timeout(NODE_TIMEOUT).send(&self.http, node).await;
+        let response = api::controller().timeout(self.timeout).send(&self.http, node).await;
         let controller = response.map(Controller::from).map_err(|error| (node, error))?;
         self.http.routes().add_node(&controller.url);
         Ok(controller)

@@ -159,7 +159,7 @@ pub enum HttpError {
     #[error("`{url}` is not a valid URL: {detail}")]
     InvalidUrl { url: String, detail: String },
     /// The connection failed, so the request was not received.
-    #[error("cannot connect to {url}: {detail}")]
+    #[error("cannot connect to {}: {detail}", transport::client_url(.url))]
     Connect {
         url: String,
         /// Whether the host refused the connection because no process listens on the port.
@@ -167,12 +167,12 @@ pub enum HttpError {
         detail: String,
     },
     /// The response did not arrive in time. The request may have taken effect.
-    #[error("no response from {url} within {timeout_ms} ms")]
+    #[error("no response from {} within {timeout_ms} ms", transport::client_url(.url))]
     Timeout { url: String, timeout_ms: u64 },
     /// The connection was lost. The request may have taken effect.
-    #[error("the connection to {url} was lost: {detail}")]
+    #[error("the connection to {} was lost: {detail}", transport::client_url(.url))]
     Broken { url: String, detail: String },
-    #[error("the response from {url} is larger than {bytes_max} bytes")]
+    #[error("the response from {} is larger than {bytes_max} bytes", transport::client_url(.url))]
     BodyTooLarge { url: String, bytes_max: usize },
 }
 

@@ -110,6 +110,13 @@ impl MetadataClient {
         Self { reads_from_controller: self.discovery.nodes().len() > 1, ..self }
     }
 
+    /// Lets the search for the controller take as long as an attempt, for clients that may be far
+    /// from the cluster.
+    #[must_use]
+    pub fn with_patient_discovery(self) -> Self {
+        Self { discovery: self.discovery.with_timeout(self.options.attempt_timeout), ..self }
+    }
+
     pub fn http(&self) -> &HttpClient {
         &self.http
     }
@@ -156,7 +163,7 @@ impl MetadataClient {
         let mut policy = RetryPolicy::new(&call.method, call.is_repeatable());
         // The last error other than a timeout. The deadline can cut an attempt short after
         // milliseconds, so earlier errors are more informative.
-        let mut reason = None;
+        let mut reason: Option<CallError> = None;
         loop {
             let error = match self.attempt(&call, deadline).await {
                 Ok(response) => return Ok(response),
@@ -167,7 +174,11 @@ impl MetadataClient {
                 deadline = Instant::now() + self.options.retry_timeout;
                 continue;
             }
-            if !matches!(error, CallError::NoResponse(HttpError::Timeout { .. })) {
+            // A node that is stopped says less about the cluster than the error of another node.
+            let is_minor = call.target == Target::AnyNode
+                && reason.is_some()
+                && matches!(&error, CallError::NoResponse(error) if error.is_connection_refused());
+            if !is_minor && !matches!(error, CallError::NoResponse(HttpError::Timeout { .. })) {
                 reason = Some(error.clone());
             }
             policy.record(&error);

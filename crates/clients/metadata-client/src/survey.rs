@@ -1,19 +1,24 @@
-//! Collects the state of a cluster from its processes, in the form that `explain` interprets.
-//! `dmq cluster status` does so once, and the console repeatedly.
+//! Finds the metadata nodes of a cluster, and requests their state.
 
-use std::{cmp::Reverse, time::Duration};
+use std::time::Duration;
 
 use common::NodeId;
-use explain::{ObservedGroups, ObservedNode, groups::is_behind, streams::is_not_ready};
+use explain::ObservedNode;
 use futures_util::future::{BoxFuture, join_all};
-use http_api::{
-    ErrorCode, Readiness, broker_configs::StartupSettings, groups::GroupListEntry, raft::RaftStatus, routes,
-};
+use http_api::{ErrorCode, Readiness, evidence::SilentNodes, raft::RaftStatus, routes};
 
-use crate::{Call, CallError, HttpClient, HttpError, HttpRequest, HttpResponse, api, call::interpret};
+use crate::{CallError, HttpClient, HttpError, HttpRequest, HttpResponse, api, call::interpret};
 
-/// The number of groups whose lag is explained. The others are only counted.
-pub const EXPLAINED_GROUPS_MAX: usize = 5;
+/// Shorter than the time for which a metadata node waits for the result.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+/// Finds the metadata nodes that this process cannot reach.
+pub async fn silent_nodes(http: &HttpClient, urls: Vec<String>) -> SilentNodes {
+    let probes = urls.into_iter().map(|url| async move {
+        api::livez().send_within(http, &url, PROBE_TIMEOUT).await.is_err().then_some(url)
+    });
+    SilentNodes { urls: join_all(probes).await.into_iter().flatten().collect() }
+}
 
 /// Sends the GET requests of a survey with the login of one user.
 pub trait SurveyClient: Sync {
@@ -34,10 +39,6 @@ impl SurveyClient for HttpClient {
     }
 }
 
-async fn read<T>(client: &dyn SurveyClient, url: &str, call: Call<T>) -> Result<T, CallError> {
-    call.parse(&interpret(url, client.get(url, &call.path).await?)?)
-}
-
 /// A metadata node and its response.
 #[derive(Debug, Clone)]
 pub struct NodeView {
@@ -50,14 +51,21 @@ pub struct NodeView {
 }
 
 impl NodeView {
-    async fn read(client: &dyn SurveyClient, id: Option<NodeId>, url: String) -> Self {
-        match read(client, &url, api::raft_status()).await {
+    /// Converts the result of a request for a node's status.
+    pub fn new(id: Option<NodeId>, url: String, result: Result<RaftStatus, CallError>) -> Self {
+        match result {
             Ok(status) => Self { id: Some(status.node_id), url, response: Ok(status), code: None },
             Err(CallError::Problem(problem)) if problem.code == ErrorCode::StorageUnavailable => {
                 Self { id, url, code: Some(problem.code), response: Err(problem.detail) }
             }
             Err(error) => Self { id, url, code: error.code(), response: Err(error.to_string()) },
         }
+    }
+
+    async fn read(client: &dyn SurveyClient, id: Option<NodeId>, url: String) -> Self {
+        let call = api::raft_status();
+        let result = async { call.parse(&interpret(&url, client.get(&url, &call.path).await?)?) }.await;
+        Self::new(id, url, result)
     }
 
     /// Whether the node claims to be the controller.
@@ -123,38 +131,4 @@ pub async fn readiness(client: &dyn SurveyClient, url: &str, limit: Duration) ->
     let response = response.unwrap_or_else(|_| Err(HttpError::timeout(url.to_owned(), limit)));
     // A process that is not ready responds with status 503, but still returns its checks.
     response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
-}
-
-/// Requests the start options of a broker. Returns `None` without a valid response within `limit`.
-pub async fn startup_settings(
-    client: &dyn SurveyClient,
-    url: &str,
-    limit: Duration,
-) -> Option<StartupSettings> {
-    tokio::time::timeout(limit, client.get(url, routes::STARTUP_SETTINGS.path)).await.ok()?.ok()?.json().ok()
-}
-
-/// Sorts `groups` by descending lag. Requests the details of those furthest behind, and then of
-/// those that are not ready, from the first of `brokers` that has them.
-pub async fn lagging_groups(
-    client: &dyn SurveyClient,
-    brokers: &[String],
-    groups: &mut [GroupListEntry],
-) -> ObservedGroups {
-    groups.sort_by_key(|group| Reverse((group.lag_ms, group.lag)));
-    let lagging: Vec<_> = groups.iter().filter(|group| is_behind(group)).collect();
-    let not_ready = groups.iter().filter(|group| is_not_ready(&group.summary) && !is_behind(group));
-    let not_ready: Vec<_> = not_ready.collect();
-    let mut behind = Vec::new();
-    for group in lagging.iter().chain(&not_ready).take(EXPLAINED_GROUPS_MAX) {
-        // A group that was deleted in the meantime is omitted.
-        for broker in brokers {
-            if let Ok(details) = read(client, broker, api::group(&group.summary.group_id)).await {
-                behind.push(details);
-                break;
-            }
-        }
-    }
-    let others = lagging.len().saturating_sub(EXPLAINED_GROUPS_MAX);
-    ObservedGroups { behind, others, ..ObservedGroups::default() }
 }

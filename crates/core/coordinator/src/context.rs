@@ -4,6 +4,7 @@ use common::{Now, Token, pool::Owner};
 
 use crate::{
     CoordinatorConfig, Decision, GroupError, GroupId, InstanceId, MemberId, Reply, Topics,
+    departures::Departures,
     memory::GroupMemory,
     timers::{Timer, Timers},
 };
@@ -20,6 +21,7 @@ pub(crate) struct Context<'a> {
     pub(crate) topics_version: u64,
     pub(crate) memory: &'a GroupMemory,
     pub(crate) timers: &'a mut Timers,
+    pub(crate) departures: &'a mut Departures,
     pub(crate) decision: &'a mut Decision,
 }
 

@@ -39,6 +39,7 @@ mod config;
 mod context;
 mod coordinator;
 mod decision;
+mod departures;
 mod embedded;
 mod error;
 mod group;
@@ -59,6 +60,7 @@ pub use api::{Call, Reply, Request};
 pub use config::{CoordinatorConfig, GroupConfig, MigrationPolicy, UnknownMigrationPolicy};
 pub use coordinator::Coordinator;
 pub use decision::Decision;
+pub use departures::Departure;
 pub use error::GroupError;
 /// For the comparison with Kafka's assignor in the system tests.
 #[doc(hidden)]

@@ -114,6 +114,16 @@ pub struct OffsetCommitValue {
     pub topic_id: Option<TopicId>,
     /// The user who is charged for the memory (not in Kafka).
     pub owner: Owner,
+    /// Each commit copies this from the previous one (not in Kafka).
+    pub skipped: SkippedRecords,
+}
+
+/// The records of a partition that were deleted before a group read them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SkippedRecords {
+    pub count: i64,
+    /// When the group last skipped some, in ms since 1970.
+    pub at_ms: i64,
 }
 
 /// The value of a GroupMetadata record.

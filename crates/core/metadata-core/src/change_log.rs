@@ -92,6 +92,11 @@ impl ChangeLog {
         Some(self.entries.get(index)?.time_ms)
     }
 
+    /// Returns the events with their times in Unix milliseconds, newest first.
+    pub fn latest(&self) -> impl Iterator<Item = (u64, &Event)> {
+        self.entries.iter().rev().map(|entry| (entry.time_ms, &*entry.event))
+    }
+
     /// The lowest version that [`since`](Self::since) accepts.
     pub fn floor(&self) -> MetadataVersion {
         self.floor

@@ -6,12 +6,13 @@ use access::ResourceType;
 use auth::Permissions;
 use coordinator::{
     GroupType,
-    api::{DescribeGroup, FetchedTopic, GroupDescription},
+    api::{DescribeGroup, FetchedTopic, GroupDescription, ListDepartures},
 };
+use explain::groups::GroupEvidence;
 use http_api::{
     Problem,
     group_reading::FinishedRecords,
-    groups::{GroupInfo, GroupMember, GroupOffset, GroupSummary, StreamsStatus},
+    groups::{Departure, GroupInfo, GroupMember, GroupOffset, GroupSummary, MemberSilence},
 };
 use runtime::clock;
 use shares::{
@@ -21,7 +22,7 @@ use shares::{
 use tokio::time::Instant;
 
 use crate::{
-    lag::{lag_table, workers},
+    lag::{evidence, lag_table, workers},
     members::{to_members, to_share_members},
     requests::{call_group, load_group, load_share_group},
     service::GroupService,
@@ -35,6 +36,9 @@ const TIME_LAG_PARTITIONS_MAX: usize = 1_000;
 /// How long to wait for the offsets of a share group. On timeout, its lag is unknown.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Clients send a heartbeat every 3 s by default.
+const SILENCE_MS_MIN: i64 = 15_000;
+
 /// Replaces the reason why dead letters are blocked, which can name any topic of the group.
 const REASON_HIDDEN: &str = "the reason is shown only to users with Describe on all topics of the group";
 
@@ -44,6 +48,28 @@ pub async fn describe_group(
     permissions: &Permissions,
     group_id: &str,
 ) -> Result<GroupInfo, Problem> {
+    let (mut info, evidence) = inspect_group(service, permissions, group_id).await?;
+    let blocked = if info.summary.group_type == GroupType::Share.as_str() {
+        find_blocking_reason(&service.shares, &service.records.peers, group_id, &info.offsets).await
+    } else {
+        None
+    };
+    info.explanation = Some(match blocked {
+        Some(reason) if sees_all_topics(service, permissions, group_id).await => {
+            explain::groups::explain_blocked(group_id, &reason)
+        }
+        Some(_) => explain::groups::explain_blocked(group_id, REASON_HIDDEN),
+        None => explain::groups::explain(&info, &evidence, clock::unix_ms()),
+    });
+    Ok(info)
+}
+
+/// Returns the description of a group without an explanation, and the evidence for one.
+pub(crate) async fn inspect_group(
+    service: &GroupService,
+    permissions: &Permissions,
+    group_id: &str,
+) -> Result<(GroupInfo, GroupEvidence), Problem> {
     let (group, mut offsets) = load_group(service, group_id).await?;
     offsets.retain(|topic| permissions.sees(ResourceType::Topic, topic.name.as_str()));
     let deadline = Instant::now() + PROGRESS_TIMEOUT;
@@ -54,7 +80,30 @@ pub async fn describe_group(
     } else {
         Vec::new()
     };
-    Ok(info(service, permissions, group_id, group, members, offsets, statuses).await)
+    let (departures, silences) =
+        call_group(service, group_id, ListDepartures { group_id: group_id.into() }).await?;
+    for (id, for_ms, timeout_ms) in silences.into_iter().filter(|(_, ms, _)| *ms >= SILENCE_MS_MIN) {
+        let silence = MemberSilence {
+            for_ms: for_ms.unsigned_abs(),
+            session_timeout_ms: timeout_ms.unsigned_abs().into(),
+        };
+        members.iter_mut().filter(|it| it.member_id == id.as_str()).for_each(|it| it.silence = Some(silence));
+    }
+    let departures = departures.into_iter().map(to_departure).collect();
+    let info = GroupInfo { statuses, departures, ..info(service, group_id, group, members, offsets).await };
+    let evidence = evidence::collect(service, permissions, &info).await;
+    Ok((info, evidence))
+}
+
+fn to_departure(departure: coordinator::Departure) -> Departure {
+    let coordinator::Departure { client_id, reason, ago_ms, stayed_ms, rebalance_timeout_ms } = departure;
+    Departure {
+        client_id,
+        reason,
+        ago_ms,
+        stayed_ms,
+        poll_interval_ms: rebalance_timeout_ms.unsigned_abs().into(),
+    }
 }
 
 /// Returns the members of a group that this broker coordinates, and its partitions, with the lag
@@ -81,25 +130,16 @@ async fn load_progress(
 
 async fn info(
     service: &GroupService,
-    permissions: &Permissions,
     group_id: &str,
     group: GroupDescription,
     members: Vec<GroupMember>,
     mut offsets: Vec<GroupOffset>,
-    statuses: Vec<StreamsStatus>,
 ) -> GroupInfo {
     let state_text = state_text::describe(&group);
     lag_table::fill_in(service, &mut offsets, TIME_LAG_PARTITIONS_MAX).await;
     let is_shared = group.group_type == GroupType::Share;
-    let (blocked, workers) = if is_shared {
-        tokio::join!(
-            find_blocking_reason(&service.shares, &service.records.peers, group_id, &offsets),
-            workers::measure(service, group_id, &offsets)
-        )
-    } else {
-        (None, None)
-    };
-    let mut info = GroupInfo {
+    let workers = if is_shared { workers::measure(service, group_id, &offsets).await } else { None };
+    GroupInfo {
         summary: GroupSummary {
             group_id: group_id.to_owned(),
             group_type: group.group_type.as_str().to_owned(),
@@ -108,6 +148,7 @@ async fn info(
             coordinator_id: service.broker_id,
         },
         state_text,
+        state_ms: group.state_age_ms.max(0).unsigned_abs(),
         protocol: group.protocol_name,
         generation: group.generation_id,
         leader: group.leader.map(|id| id.as_str().to_owned()),
@@ -115,17 +156,10 @@ async fn info(
         lag: offsets.iter().filter_map(|offset| offset.lag).sum(),
         offsets,
         workers,
-        statuses,
+        statuses: Vec::new(),
+        departures: Vec::new(),
         explanation: None,
-    };
-    info.explanation = Some(match blocked {
-        Some(reason) if sees_all_topics(service, permissions, group_id).await => {
-            explain::groups::explain_blocked(group_id, &reason)
-        }
-        Some(_) => explain::groups::explain_blocked(group_id, REASON_HIDDEN),
-        None => explain::groups::explain(&info, clock::unix_ms()),
-    });
-    info
+    }
 }
 
 /// Whether the user may see each topic that a share group reads.
@@ -153,6 +187,9 @@ fn merge_partitions(committed: Vec<FetchedTopic>, members: &[GroupMember]) -> Ve
             offset.metadata = value.metadata;
             offset.committed_at = Some(value.commit_timestamp_ms);
             offset.unchanged_since = fetched.unchanged_since_ms;
+            if value.skipped.count > 0 {
+                (offset.skipped, offset.skipped_at) = (Some(value.skipped.count), Some(value.skipped.at_ms));
+            }
         }
     }
     for member in members {

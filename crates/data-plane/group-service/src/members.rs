@@ -6,7 +6,7 @@ use access::ResourceType;
 use auth::Permissions;
 use coordinator::api::{MemberDescription, ShareMemberDescription};
 use http_api::groups::{AssignedTopic, GroupMember};
-use kafka_wire::consumer_protocol::parse_assignment;
+use kafka_wire::consumer_protocol::{Subscription, parse_assignment};
 
 use crate::service::GroupService;
 
@@ -19,12 +19,17 @@ pub(crate) fn to_members(members: Vec<MemberDescription>, permissions: &Permissi
         let visible = assigned.into_iter().filter(|(topic, _)| permissions.sees(ResourceType::Topic, topic));
         let assignment =
             visible.map(|(topic, partitions)| AssignedTopic { topic: topic.to_owned(), partitions });
+        let mut subscription = Subscription::parse(&member.metadata).unwrap_or_default().topics;
+        subscription.retain(|topic| permissions.sees(ResourceType::Topic, topic));
+        subscription.sort_unstable();
         GroupMember {
+            subscription: subscription.into_iter().map(str::to_owned).collect(),
             member_id: member.member_id.as_str().to_owned(),
             instance_id: member.group_instance_id.map(|id| id.as_str().to_owned()),
             client_id: member.client_id,
             client_host: member.client_host,
             assignment: assignment.collect(),
+            silence: None,
             streams: None,
         }
     });
@@ -50,12 +55,14 @@ pub(crate) fn to_share_members(
         GroupMember {
             member_id: member.member_id.as_str().to_owned(),
             instance_id: None,
+            subscription: Vec::new(),
             client_id: member.client_id,
             client_host: member.client_host,
             assignment: assigned
                 .into_iter()
                 .map(|(topic, partitions)| AssignedTopic { topic, partitions })
                 .collect(),
+            silence: None,
             streams: None,
         }
     });

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use auth::QuotaLimiter;
 use common::BrokerId;
 use coordinator_runtime::Groups;
+use http_api::evidence::GroupReport;
 use metadata_cache::image::SharedImage;
-use record_service::RecordService;
+use record_service::{ClientActivity, RecordService};
 use replica_manager::Partitions;
-use runtime::{Tasks, metrics::Scrape};
+use runtime::{Tasks, metrics::Scrape, on_demand::OnDemand};
 use schemas::SchemaCache;
 use shares::ShareManager;
 
 use crate::{
     consume::{poll_reports::ReportedGroups, wait_queue::WaitQueues, worker_table::WorkerTable},
+    lag::trends::Trends,
     list_limits::ListLimits,
 };
 
@@ -28,7 +30,10 @@ pub struct GroupService {
     pub(crate) records: Arc<RecordService>,
     pub(crate) schema_cache: Arc<SchemaCache>,
     pub(crate) quotas: Arc<QuotaLimiter>,
+    pub(crate) activity: Arc<ClientActivity>,
     pub(crate) tasks: Tasks,
+    pub(crate) trends: Trends,
+    pub(crate) reports: OnDemand<GroupReport>,
     pub(crate) group_lists: ListLimits,
     pub(crate) wait_queues: WaitQueues,
     pub(crate) reported_groups: ReportedGroups,
@@ -43,6 +48,7 @@ impl GroupService {
         records: Arc<RecordService>,
         schema_cache: Arc<SchemaCache>,
         quotas: Arc<QuotaLimiter>,
+        activity: Arc<ClientActivity>,
         tasks: Tasks,
     ) -> Self {
         Self {
@@ -54,7 +60,10 @@ impl GroupService {
             records,
             schema_cache,
             quotas,
+            activity,
             tasks,
+            trends: Trends::default(),
+            reports: OnDemand::default(),
             group_lists: ListLimits::default(),
             wait_queues: WaitQueues::default(),
             reported_groups: ReportedGroups::default(),

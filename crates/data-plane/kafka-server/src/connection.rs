@@ -59,6 +59,7 @@ pub(super) async fn serve(
         Some(Err(error @ (AcceptError::Plain(_) | AcceptError::Handshake(_)))) => {
             server.metrics.connection_aborted();
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {error}");
+            server.refuse_connection(None, "TLS_FAILED", &format!("{}: {error}", peer.ip()));
             if let AcceptError::Plain(socket) = error {
                 http_clients::refuse_plain(&socket, &server, peer);
             }
@@ -71,10 +72,13 @@ pub(super) async fn serve(
         Err(reason) => {
             server.metrics.connection_aborted();
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {reason}");
+            server.refuse_connection(None, "TLS_FAILED", &format!("{}: {reason}", peer.ip()));
             return;
         }
     };
     if let Some(delay) = server.refusal_delay(&client.session) {
+        let reason = format!("{} exceeds its connection_creation_rate", peer.ip());
+        server.refuse_connection(None, "THROTTLING_QUOTA_EXCEEDED", &reason);
         // The delay prevents the client from reconnecting immediately.
         let _ = stop.or(sleep(delay)).await;
         return;
@@ -169,6 +173,7 @@ fn identify(
     Ok(Client {
         permissions: server.authorizer().permissions(&session),
         writer: OnceLock::new(),
+        meter: OnceLock::new(),
         connection: Arc::new(ConnectionInfo::new(&session, BrokerEvidence::of(&server.settings.security))),
         session,
         name: stream.peer_name().cloned().map(Arc::new),
@@ -304,6 +309,8 @@ async fn read_requests(
             Err(ended) => {
                 if matches!(ended, ConnectionEnd::Http) {
                     slot.send(http_clients::refusal());
+                } else if let ConnectionEnd::Aborted(reason) = &ended {
+                    server.refuse_connection(Some(&client), "INVALID_REQUEST", reason);
                 }
                 return ended;
             }
@@ -315,14 +322,24 @@ async fn read_requests(
                 slot.send(outcome);
                 match effect {
                     SaslEffect::Continue => {}
-                    SaslEffect::Failed => return ConnectionEnd::Closed,
+                    SaslEffect::Failed => {
+                        let reason = format!("a login from {} has failed", client.session.address());
+                        server.refuse_connection(Some(&client), "SASL_AUTHENTICATION_FAILED", &reason);
+                        return ConnectionEnd::Closed;
+                    }
                     SaslEffect::LoggedIn { session, .. } => {
                         server.authorizer().record_login(&session);
                         sessions.send_replace(Arc::clone(&session));
                         client.connection.log_in(&session);
                         let permissions = server.authorizer().permissions(&session);
-                        let writer = OnceLock::new();
-                        client = Arc::new(Client { session, permissions, writer, ..Client::clone(&client) });
+                        let (writer, meter) = (OnceLock::new(), OnceLock::new());
+                        client = Arc::new(Client {
+                            session,
+                            permissions,
+                            writer,
+                            meter,
+                            ..Client::clone(&client)
+                        });
                         // The connection belongs to the user, even if no request follows.
                         let accounts = logins.accounts(server, &client);
                         record_request(&accounts.owner, accounts.class);
@@ -330,12 +347,18 @@ async fn read_requests(
                 }
                 continue;
             }
-            Err(reason) => return ConnectionEnd::Aborted(reason),
+            Err(reason) => {
+                server.refuse_connection(Some(&client), "ILLEGAL_SASL_STATE", &reason);
+                return ConnectionEnd::Aborted(reason);
+            }
         }
         // Boxed, so that idle connections do not reserve memory for this future.
         match Box::pin(dispatch::start(server, handlers, &client, request, quota)).await {
             Ok(pending) => slot.send(pending),
-            Err(reason) => return ConnectionEnd::Aborted(reason),
+            Err(reason) => {
+                server.refuse_connection(Some(&client), "INVALID_REQUEST", &reason);
+                return ConnectionEnd::Aborted(reason);
+            }
         }
     }
 }

@@ -66,6 +66,7 @@ pub(crate) async fn start(
         is_long_work: false,
         has_stale_metadata: AtomicBool::new(false),
         closing_reason: OnceLock::new(),
+        error: OnceLock::new(),
         arrived,
         quota,
     };

@@ -37,6 +37,7 @@ mod rules;
 mod sasl;
 mod server;
 mod topic_counter;
+mod usage;
 mod writer;
 
 pub use api::api_rules;

@@ -9,6 +9,8 @@ use runtime::connections::ConnectionPool;
 use crate::{
     clients::OpenConnections,
     traces::{BatchTrace, Traces},
+    usage::UsageTable,
+    write_times::WriteTimes,
 };
 
 /// The Kafka server records this, and the REST API reports it.
@@ -16,6 +18,8 @@ use crate::{
 pub struct ClientActivity {
     pub open_connections: OpenConnections,
     pub traces: Traces,
+    pub usage: UsageTable,
+    pub write_times: WriteTimes,
     /// Also counts the connections of other brokers.
     pub pool: ConnectionPool,
     /// Whether clients can connect. Without a Kafka listener, this is set at the start.

@@ -115,7 +115,7 @@ impl BrokerEvidence {
     }
 }
 
-fn shorten(client_id: &str) -> &str {
+pub(crate) fn shorten(client_id: &str) -> &str {
     client_id.get(..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)).unwrap_or_default()
 }
 

@@ -5,18 +5,49 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use auth::QuotaLimiter;
 use common::{BrokerId, BrokerStatus, CollectTree};
 use http_api::{
-    connections::{ConnectedClient, ConnectedClients, ThrottledClients},
+    connections::{ClientUsage, ConnectedClient, ConnectedClients, ThrottledClients},
+    evidence::ClientReport,
     records::ClientInfo,
     routes,
 };
 
-use crate::{ClientActivity, RecordService, record_trace::describe_client};
+use crate::{ClientActivity, RecordService, record_trace::describe_client, usage::is_troubled};
 
 /// Maximum number of clients in a response.
 const CLIENTS_MAX: usize = 10_000;
 
 /// Maximum number of exhausted quotas in a response.
 const THROTTLED_MAX: usize = 1_000;
+
+/// Maximum number of entries in the `usage` of a response.
+const USAGE_MAX: usize = 1_000;
+
+/// Maximum number of troubled clients in the evidence of a broker.
+const TROUBLED_MAX: usize = 100;
+
+/// Returns the evidence of this broker.
+pub fn local_report(broker: BrokerId, activity: &ClientActivity) -> ClientReport {
+    ClientReport { clients: activity.usage.troubled(broker, TROUBLED_MAX), missed: activity.usage.missed() }
+}
+
+/// Returns the evidence of all brokers that respond.
+pub async fn cluster_report(service: &RecordService, activity: &ClientActivity) -> ClientReport {
+    let path = routes::GET_CLIENT_EVIDENCE.path;
+    let (others, _) = service.peers.ask_all::<ClientReport>(online_brokers(service), path).await;
+    let mut report = local_report(service.broker_id, activity);
+    for (_, ClientReport { clients, missed }) in others {
+        report.clients.extend(clients);
+        report.missed.extend(missed);
+    }
+    ClientReport { clients: ClientUsage::merge(report.clients), ..report }
+}
+
+fn online_brokers(service: &RecordService) -> Vec<BrokerId> {
+    service.image.read(|state| {
+        let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
+        online.map(|broker| broker.broker_id).collect()
+    })
+}
 
 /// Returns the clients of all brokers, or only of this one for a forwarded request.
 pub async fn list_clients(
@@ -36,26 +67,36 @@ pub async fn list_clients(
     let mut found: Vec<ConnectedClient> = own.collect();
     let own = quotas.throttled(THROTTLED_MAX).into_iter();
     let mut throttled: BTreeMap<_, _> = own.map(|clients| (clients, vec![service.broker_id])).collect_tree();
-    let mut missing_brokers = Vec::new();
+    let mut usage = activity.usage.list(service.broker_id);
+    let mut missing_brokers: Vec<BrokerId> = Vec::new();
     if !is_forwarded {
-        let online: Vec<BrokerId> = service.image.read(|state| {
-            let online = state.brokers().filter(|broker| broker.status == BrokerStatus::Online);
-            online.map(|broker| broker.broker_id).collect()
+        let path = routes::LIST_CONNECTIONS.path;
+        let online = online_brokers(service);
+        // The other brokers are not asked, but they can still have clients.
+        missing_brokers = service.image.read(|state| {
+            let ids = state.brokers().map(|broker| broker.broker_id);
+            ids.filter(|id| *id != service.broker_id && !online.contains(id)).collect()
         });
-        let (responses, missing) = service.peers.ask_all(online, routes::LIST_CONNECTIONS.path).await;
-        for (_, ConnectedClients { clients, throttled: others, .. }) in responses {
+        let (responses, missing) = service.peers.ask_all(online, path).await;
+        for (_, ConnectedClients { clients, throttled: others, usage: used, .. }) in responses {
             found.extend(clients);
+            usage.extend(used);
             for ThrottledClients { entity, quota, brokers } in others {
                 throttled.entry((quota, entity)).or_default().extend(brokers);
             }
         }
-        missing_brokers = missing;
+        missing_brokers.extend(missing);
+        missing_brokers.sort_unstable();
     }
     let throttled = throttled.into_iter().take(THROTTLED_MAX).map(|((quota, entity), mut brokers)| {
         brokers.sort_unstable();
         ThrottledClients { entity, quota, brokers }
     });
-    ConnectedClients { clients: merge(found), missing_brokers, throttled: throttled.collect() }
+    let mut usage = ClientUsage::merge(usage);
+    // A refused client transfers little, but is the one that operators look for.
+    let light = usage.split_off(usage.len().min(USAGE_MAX - TROUBLED_MAX));
+    usage.extend(light.into_iter().filter(is_troubled).take(TROUBLED_MAX));
+    ConnectedClients { clients: merge(found), missing_brokers, throttled: throttled.collect(), usage }
 }
 
 /// Merges the entries for each client and sorts them, most recently active first.

@@ -12,6 +12,7 @@
 //! | send an HTTP request to another broker | `peers`, [`breaker`] |
 //! | keep records that a feature still needs | [`holds`], `hold_requests` |
 //! | remember the clients and their batches | `activity`, [`clients`], [`traces`] |
+//! | measure their requests | [`usage`], `write_times` |
 //! | report these clients | [`connections`], [`writers`], [`record_trace`] |
 
 mod activity;
@@ -45,7 +46,9 @@ mod service;
 pub mod traces;
 pub mod transaction;
 pub mod transactional_producers;
+pub mod usage;
 mod user_clients;
+mod write_times;
 pub mod writers;
 
 pub use activity::ClientActivity;

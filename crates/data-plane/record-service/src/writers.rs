@@ -33,14 +33,18 @@ pub async fn list_writers(
 ) -> TopicWriters {
     // Only the busiest clients stay in memory while the other leaders respond.
     let mut found = merge(summarize(&activity.traces.recent(topic.topic_id, PERIOD_MS)));
-    let mut missing_brokers = Vec::new();
+    let mut missing_brokers: Vec<BrokerId> = Vec::new();
     if !is_forwarded {
         let leaders: BTreeSet<BrokerId> =
             topic.partitions.iter().filter_map(|partition| partition.leader).collect_tree();
         let path = routes::LIST_WRITERS.path_with(&[&topic.topic_name.as_str()]);
         let (responses, missing) = service.peers.ask_all(leaders, &path).await;
         found.extend(responses.into_iter().flat_map(|(_, response): (_, TopicWriters)| response.writers));
-        missing_brokers = missing;
+        // Any replica of a partition without a leader may have been its last leader.
+        let leaderless = topic.partitions.iter().filter(|partition| partition.leader.is_none());
+        let replicas = leaderless.flat_map(|partition| partition.replicas.iter().copied());
+        let missing: BTreeSet<BrokerId> = replicas.chain(missing).collect_tree();
+        missing_brokers.extend(missing);
     }
     TopicWriters { writers: merge(found), missing_brokers }
 }

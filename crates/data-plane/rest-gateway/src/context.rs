@@ -7,7 +7,10 @@ use common::{BrokerId, ClusterId, DirectoryId, IncarnationId};
 use coordinator_runtime::{AuditLog, Groups, Transactions};
 use futures_util::future::BoxFuture;
 use group_service::GroupService;
-use http_api::Check;
+use http_api::{
+    Check,
+    evidence::{BrokerReport, SilentNodes},
+};
 use metadata_cache::{controller_handle::ControllerHandle, image::SharedImage, startup_sync::StartupSync};
 use queues::QueueService;
 use record_service::{ClientActivity, RecordService, holds::HoldSource};
@@ -71,6 +74,12 @@ pub struct Context {
 pub trait Monitor: Debug + Send + Sync {
     /// Runs the checks of `/readyz`.
     fn checks<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<Check>>;
+
+    /// Collects the evidence for the diagnosis of the cluster.
+    fn report<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, BrokerReport>;
+
+    /// Sends a request to each metadata node.
+    fn probe_quorum(&self) -> BoxFuture<'_, SilentNodes>;
 
     /// Updates the metrics that depend on other brokers.
     fn refresh<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, ()>;

@@ -1,4 +1,4 @@
-//! `GET /readyz`, `GET /metrics`, `GET /openapi.json`.
+//! `GET /readyz`, `GET /metrics`, `GET /api/v1/evidence`, `GET /openapi.json`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,11 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use http_api::Readiness;
+use http_api::{
+    Readiness,
+    evidence::{BrokerReport, ClientReport, SilentNodes},
+};
+use record_service::connections::local_report;
 use runtime::metrics;
 
 use super::context::Context;
@@ -31,6 +35,21 @@ pub(super) async fn readyz(
     }
     let status = if readiness.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, [(header::CACHE_CONTROL, "no-store")], Json(readiness)).into_response()
+}
+
+/// Handles `GET_EVIDENCE`.
+pub(super) async fn evidence(State(context): State<Arc<Context>>) -> Json<BrokerReport> {
+    Json(context.monitor.report(&context).await)
+}
+
+/// Handles `BROKER_PROBE_QUORUM`.
+pub(super) async fn probe_quorum(State(context): State<Arc<Context>>) -> Json<SilentNodes> {
+    Json(context.monitor.probe_quorum().await)
+}
+
+/// Handles `GET_CLIENT_EVIDENCE`.
+pub(super) async fn client_evidence(State(context): State<Arc<Context>>) -> Json<ClientReport> {
+    Json(local_report(context.broker_id, &context.activity))
 }
 
 /// Handles `BROKER_METRICS`.

@@ -47,6 +47,9 @@ pub fn router(
         endpoint(&routes::GET_BROKER_LOGS, logs::list),
         endpoint(&routes::BROKER_WOULD_REFUSE, would_refuse::list),
         endpoint(&routes::BROKER_READYZ, health::readyz),
+        endpoint(&routes::GET_EVIDENCE, health::evidence),
+        endpoint(&routes::BROKER_PROBE_QUORUM, health::probe_quorum),
+        endpoint(&routes::GET_CLIENT_EVIDENCE, health::client_evidence),
         endpoint(&routes::BROKER_METRICS, health::metrics_text),
         endpoint(&routes::HOLD_MARKERS, marker_hold::post),
         endpoint(&routes::PAUSE_COMPACTION, compaction_pause::post),
@@ -70,6 +73,7 @@ fn with_hot_routes(mut endpoints: Vec<Endpoint<Arc<Context>>>, context: Arc<Cont
     let authorizer = Arc::clone(&context.authorizer);
     let limited = Arc::clone(&context);
     let of_known_routes = (
+        only_if(connections::is_client_traffic, from_fn_with_state(Arc::clone(&context), connections::meter)),
         from_fn_with_state(authorizer, authorize),
         only_if(
             move |_| !limited.quotas.limited_keys().is_empty(),

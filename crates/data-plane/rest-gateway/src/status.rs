@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use access::ResourceType;
+use auth::Permissions;
 use axum::{Json, extract::State};
 use common::{BrokerId, Partition, Topic};
 use http_api::{
@@ -59,8 +61,20 @@ pub(super) async fn status(
 }
 
 /// Handles `LIST_DISKS`.
-pub(super) async fn disks(State(context): State<Arc<Context>>) -> Json<Vec<DiskStatus>> {
-    Json(describe_disks(&context.partitions).await)
+pub(super) async fn disks(
+    State(context): State<Arc<Context>>,
+    permissions: Permissions,
+) -> Json<Vec<DiskStatus>> {
+    let mut disks = describe_disks(&context.partitions).await;
+    for disk in &mut disks {
+        for (topic, bytes) in std::mem::take(&mut disk.topics) {
+            // Hidden topics still count, or their space would appear to be used by other programs.
+            let is_visible = permissions.sees(ResourceType::Topic, &topic);
+            let sum = disk.topics.entry(if is_visible { topic } else { "(others)".to_owned() }).or_default();
+            *sum = sum.saturating_add(bytes);
+        }
+    }
+    Json(disks)
 }
 
 /// Handles `STARTUP_SETTINGS`.

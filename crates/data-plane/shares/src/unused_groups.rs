@@ -93,6 +93,7 @@ mod tests {
             shared: Vec::new(),
             unused_since_ms,
             streams_state: None,
+            skipped_at_ms: None,
         };
         assert!(is_unused(&group(Some(99)), 100));
         assert!(!is_unused(&group(Some(100)), 100));

@@ -1,16 +1,13 @@
 //! Starts the clients of a plan.
 
-use std::time::Duration;
-
 use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
     altered_files::replicas,
-    cleanup, cluster,
+    cleanup, cluster, diagnosis,
     durability::SyncedRecords,
     features::Feature,
-    gray_failures::SICK_FROM_MS,
     groups, intruder, jobs, keys, operator,
     plan::Plan,
     quorum, records, schemas, streams,
@@ -32,18 +29,11 @@ pub(crate) async fn run(plan: Plan, history: History, synced: SyncedRecords) {
     (1..=plan.writers).for_each(|writer| drop(clients.spawn(client().write(writer))));
     (0..plan.readers).for_each(|_| drop(clients.spawn(client().read())));
     if plan.brokers > 0 {
-        let pause = Duration::from_millis(plan.record_pause_ms);
-        let rest_writers = u32::from(plan.rest);
-        clients.spawn(records::write_and_read(
-            metadata(),
-            brokers(),
-            history.clone(),
-            synced,
-            pause,
-            rest_writers,
-            plan.has(Feature::OneSickBroker).then(|| Instant::now() + Duration::from_millis(SICK_FROM_MS)),
-        ));
+        clients.spawn_local(records::write_and_read(metadata(), plan.clone(), history.clone(), synced));
         clients.spawn(topics::create_and_use(metadata(), brokers(), history.add_client("topics")));
+    } else {
+        let (plan, history) = (plan.clone(), history.clone());
+        clients.spawn_local(async move { diagnosis::judge(&plan, &history, Instant::now(), None).await });
     }
     if plan.intruder {
         clients.spawn(intruder::attack(cluster::config(&plan).cluster_id, plan.nodes, brokers()));

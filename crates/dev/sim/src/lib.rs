@@ -16,6 +16,7 @@ mod clients;
 mod cluster;
 mod commands;
 mod coverage;
+mod diagnosis;
 mod durability;
 mod effects;
 mod entropy;

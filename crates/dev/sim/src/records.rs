@@ -10,8 +10,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::{kafka_addresses, url},
+    diagnosis,
     durability::SyncedRecords,
-    gray_failures::WRITE_WAIT_MAX,
+    features::Feature,
+    gray_failures::{SICK_FROM_MS, WRITE_WAIT_MAX},
+    plan::Plan,
     workload::{History, Phase},
 };
 
@@ -32,32 +35,37 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The time limit for each client step after the repair.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// Writes and reads records until the last phase, and then accounts for each of them. Each producer
-/// pauses for `pause` between two records. Some records are written over REST by `rest_writers`
-/// clients. From `sick_from`, one broker is sick, and no write may wait for it.
+/// Writes and reads records until the last phase, and then accounts for each of them. Meanwhile, it
+/// judges the diagnosis. If only one broker is sick, no write may wait for it.
 pub(crate) async fn write_and_read(
     metadata: MetadataClient,
-    brokers: Vec<u16>,
+    plan: Plan,
     history: History,
     synced: SyncedRecords,
-    pause: Duration,
-    rest_writers: u32,
-    sick_from: Option<Instant>,
 ) {
+    let start = Instant::now();
+    let sick_from = plan.has(Feature::OneSickBroker).then(|| start + Duration::from_millis(SICK_FROM_MS));
     create_topic(&metadata, TOPIC).await;
-    let bootstrap = kafka_addresses(&brokers);
-    let topic = TOPIC.to_owned();
-    let load = RecordLoad::LIGHT.with_pause(Some(pause));
-    let mut records = RecordWorkload::start(bootstrap, topic, PARTITIONS.into(), load);
-    records.add_rest_writers(rest_writers, &brokers.iter().copied().map(url).collect::<Vec<_>>());
-    history.wait_for(Phase::Repaired).await;
-    check_copies(&records, &synced, &history);
-    history.records_survived_faults(records.acknowledged());
-    if !records.wait_for_progress(TIME_LIMIT).await {
-        history.report_violation("producers or consumers made no progress after the repair".to_owned());
+    let brokers: Vec<u16> = plan.broker_ids().collect();
+    let load = RecordLoad::LIGHT.with_pause(Some(Duration::from_millis(plan.record_pause_ms)));
+    let mut records =
+        RecordWorkload::start(kafka_addresses(&brokers), TOPIC.to_owned(), PARTITIONS.into(), load);
+    records.add_rest_writers(u32::from(plan.rest), &brokers.iter().copied().map(url).collect::<Vec<_>>());
+    let recover = async {
+        history.wait_for(Phase::Repaired).await;
+        check_copies(&records, &synced, &history);
+        history.records_survived_faults(records.acknowledged());
+        if !records.wait_for_progress(TIME_LIMIT).await {
+            history.report_violation("producers or consumers made no progress after the repair".to_owned());
+        }
+        history.records_resumed();
+        history.wait_for(Phase::Last).await;
+    };
+    tokio::select! {
+        biased;
+        () = recover => {}
+        () = diagnosis::judge(&plan, &history, start, Some(&records)) => {}
     }
-    history.records_resumed();
-    history.wait_for(Phase::Last).await;
     check_copies(&records, &synced, &history);
     let longest = sick_from.and_then(|start| records.history().latency(start.., 100));
     if let Some(longest) = longest.filter(|longest| *longest > WRITE_WAIT_MAX) {

@@ -99,8 +99,6 @@ pub(crate) struct Simulation<'a> {
     /// Determines the order of the hosts in each step.
     order: Rng,
     schedule: Schedule,
-    /// The faults that have begun.
-    applied_faults: Vec<PlannedFault>,
     /// The number of faults that hit a running server.
     effective_faults: usize,
 }
@@ -162,7 +160,6 @@ impl<'a> Simulation<'a> {
             events: EventLog::default(),
             order: stream(plan.seed, 3),
             schedule: Schedule::new(plan.faults.clone(), plan.triggered_faults.clone()),
-            applied_faults: Vec::new(),
             effective_faults: 0,
         })
     }
@@ -171,7 +168,7 @@ impl<'a> Simulation<'a> {
         self.start_clients()?;
         while self.now_ms < self.plan.duration_ms {
             while let Some(planned) = self.schedule.next(self.now_ms) {
-                self.applied_faults.push(planned);
+                self.history.add_fault(planned);
                 self.apply(&planned)
                     .map_err(|error| self.failure(FailureKind::Simulator, error.to_string()))?;
             }
@@ -197,7 +194,7 @@ impl<'a> Simulation<'a> {
         if self.effective_faults == 0 && !self.plan.faults.is_empty() {
             return Err("no fault affected a running server".to_owned());
         }
-        let calm_ms = longest_calm_ms(&self.applied_faults, self.plan.duration_ms);
+        let calm_ms = longest_calm_ms(&self.history.faults(), self.plan.duration_ms);
         let records = self.history.progress().records_during_faults;
         if self.plan.brokers > 0 && records == 0 && calm_ms >= CALM_MS {
             return Err(format!(

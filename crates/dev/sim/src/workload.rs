@@ -19,6 +19,8 @@ use http_api::{
 use metadata_client::{Call, MetadataClient, api};
 use tokio::{sync::watch, time::sleep};
 
+use crate::faults::PlannedFault;
+
 /// The pause after a failed request.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
@@ -50,6 +52,8 @@ struct HistoryState {
     /// The names of the clients that have yet to report their result.
     running_clients: BTreeSet<&'static str>,
     violation: Option<String>,
+    /// The faults that have begun.
+    faults: Vec<PlannedFault>,
 }
 
 /// A number that one writer increases.
@@ -101,6 +105,14 @@ impl History {
     /// Whether a phase or a later one has begun.
     pub(crate) fn has_begun(&self, phase: Phase) -> bool {
         *self.phase.borrow() >= phase
+    }
+
+    pub(crate) fn add_fault(&self, fault: PlannedFault) {
+        self.state().faults.push(fault);
+    }
+
+    pub(crate) fn faults(&self) -> Vec<PlannedFault> {
+        self.state().faults.clone()
     }
 
     /// Reports a violation. Only the first one counts.

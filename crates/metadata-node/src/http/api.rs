@@ -12,6 +12,7 @@ use super::{
     image_cache::ImageCache,
     pools::Pools,
     problem_response::{ApiResult, ProblemResponse},
+    problems::{self, Diagnoses},
 };
 use crate::{
     kv::KvService,
@@ -31,6 +32,7 @@ pub(crate) struct Api {
     pub(super) kv: KvService,
     pub(super) metrics: Arc<Metrics>,
     pub(super) images: ImageCache,
+    pub(super) diagnoses: Diagnoses,
     /// Recently verified broker proofs.
     pub(super) verified: VerifiedProofs,
     /// Identifies users and checks their permissions.
@@ -73,7 +75,8 @@ impl Api {
         let verified = VerifiedProofs::new(Audience::Controllers);
         let images = ImageCache::default();
         let quotas = QuotaLimiter::new(false);
-        Arc::new(Self {
+        let api = Arc::new(Self {
+            diagnoses: Diagnoses::default(),
             node_id,
             consensus,
             store,
@@ -86,7 +89,9 @@ impl Api {
             quotas,
             pools: Pools::new(),
             tasks: tasks.clone(),
-        })
+        });
+        problems::start(&api);
+        api
     }
 
     /// Adds the pools of this node to its metrics, together with `others`.

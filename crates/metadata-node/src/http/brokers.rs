@@ -165,7 +165,8 @@ fn count_visible_partitions(api: &Api, permissions: &Permissions, brokers: &mut 
 }
 
 /// Adds the last heartbeat, which only the controller knows.
-fn show_heartbeat(api: &Api, broker: &mut BrokerInfo) {
+pub(super) fn show_heartbeat(api: &Api, broker: &mut BrokerInfo) {
+    broker.condition = api.controller.condition(broker.broker_id);
     let heartbeat = api.controller.last_heartbeat(broker.broker_id);
     broker.last_heartbeat = heartbeat.map(|heartbeat| heartbeat.at_ms);
     broker.metadata_version = heartbeat.and_then(|heartbeat| heartbeat.metadata_version);

@@ -13,7 +13,7 @@ use axum::{
 };
 use http_api::{Check, Readiness, routes::ReadyQuery};
 
-use super::{api::Api, params::QueryParams, problem_response::ApiResult};
+use super::{api::Api, params::QueryParams, problem_response::ApiResult, problems};
 
 /// The maximum number of entries that are committed but not yet applied. A node that lags further
 /// is not ready, because its state is stale.
@@ -89,6 +89,9 @@ fn storage(api: &Api) -> Check {
 }
 
 /// Handles `METRICS`.
-pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, runtime::metrics::CONTENT_TYPE)], api.metrics.encode(&api.consensus, &api.store))
+pub(super) async fn metrics(State(api): State<Arc<Api>>, permissions: Permissions) -> impl IntoResponse {
+    let problems = problems::for_metrics(&api, permissions).await;
+    let mut scrape = api.metrics.scrape(&api.consensus, &api.store);
+    problems::write_metrics(problems.as_deref(), &mut scrape);
+    ([(header::CONTENT_TYPE, runtime::metrics::CONTENT_TYPE)], scrape.finish())
 }

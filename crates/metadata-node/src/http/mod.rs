@@ -51,6 +51,7 @@ mod params;
 mod past;
 mod pools;
 mod problem_response;
+mod problems;
 mod producer_ids;
 mod proposer;
 mod quotas;

@@ -16,11 +16,11 @@ use super::{
     params::QueryParams,
     problem_response::ApiResult,
 };
-use crate::raft::{self, Role};
+use crate::raft::Role;
 
 /// Handles `GET_RAFT_STATUS`.
 pub(super) async fn status(State(api): State<Arc<Api>>) -> Json<RaftStatus> {
-    Json(raft_status(api.consensus.status()))
+    Json(current_status(&api))
 }
 
 /// Handles `GET_RAFT_LOG`.
@@ -78,8 +78,8 @@ fn without_keys(mut payload: Value) -> Value {
     payload
 }
 
-/// Converts the status to its API representation.
-fn raft_status(status: raft::RaftStatus) -> RaftStatus {
+pub(super) fn current_status(api: &Api) -> RaftStatus {
+    let status = api.consensus.status();
     RaftStatus {
         node_id: status.node_id,
         state: match status.role {
@@ -102,6 +102,8 @@ fn raft_status(status: raft::RaftStatus) -> RaftStatus {
         contacts: status.contacts,
         storage: if status.storage == "postgres" { StorageKind::Postgres } else { StorageKind::Sqlite },
         problem: status.problem,
+        slow_commit_ms: api.store.gauges().slow_commit_ms(),
+        certificates: runtime::security::check().filter(|check| check.degraded),
         lost_databases: status.lost_databases,
         state_digest: format!("{:016x}", status.state_digest.0),
         state_digest_index: status.state_digest.1,

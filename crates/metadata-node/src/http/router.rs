@@ -33,8 +33,8 @@ use super::{
     large_bodies::{self, LargeBodies},
     leader_epochs, lineage, logs, members,
     problem_response::ProblemResponse,
-    producer_ids, quotas, raft, raft_rpc, reassignments, snapshot, suspicions, tiers, topics, users,
-    would_refuse,
+    problems, producer_ids, quotas, raft, raft_rpc, reassignments, snapshot, suspicions, tiers, topics,
+    users, would_refuse,
 };
 use crate::metrics::{Metrics, RouteMetrics};
 
@@ -142,6 +142,8 @@ impl ColdRoutes {
         operations.extend(kv::cold_routes());
         let probes = vec![
             endpoint(&routes::READYZ, health::readyz),
+            endpoint(&routes::LIST_PROBLEMS, problems::list),
+            endpoint(&routes::PROBE_QUORUM, problems::probe_quorum),
             endpoint(&routes::METRICS, health::metrics),
             openapi_endpoint(ProcessRole::MetadataNode),
         ];

@@ -8,7 +8,11 @@ use std::{
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerPublicKey, BrokerStatus, MetadataVersion, Term};
 use http_api::RegisterBrokerRequest;
-use metadata_core::{State, health::HealthReport};
+use metadata_client::HttpClient;
+use metadata_core::{
+    State,
+    health::{BrokerCondition, HealthReport},
+};
 use runtime::{StopSignal, TaskKind, Tasks};
 use tokio::{
     sync::{mpsc, watch},
@@ -116,6 +120,19 @@ impl Controller {
     pub(crate) fn last_heartbeat(&self, broker: BrokerId) -> Option<HeartbeatRecord> {
         let leads = self.context.consensus.leader().is_self;
         self.context.sessions.last_heartbeat(broker).filter(|_| leads)
+    }
+
+    /// Returns whether a broker has a symptom now. `None` on a node that does not lead.
+    pub(crate) fn condition(&self, id: BrokerId) -> Option<BrokerCondition> {
+        let context = &self.context;
+        let broker = context.consensus.read(|state| state.broker(id).cloned())?;
+        let leads = context.consensus.leader().is_self;
+        context.health().condition(context.clock.now_ms(), &broker).filter(|_| leads)
+    }
+
+    /// Returns the client for requests to brokers and other nodes.
+    pub(crate) fn http(&self) -> &HttpClient {
+        &self.context.http
     }
 
     /// Requests the unfencing of an OFFLINE broker that has resumed sending heartbeats.

@@ -34,7 +34,13 @@ pub struct StoreGauges {
     /// The time of the first commit, and the durations of the recent ones, including probes.
     commits: Mutex<Option<(Instant, RecentSamples)>>,
     last_commit_us: AtomicU64,
+    /// The time since which each commit has been slow.
+    slow_since: Mutex<Option<Instant>>,
 }
+
+/// A database is reported if each commit has taken this long, for this time.
+const SLOW_COMMIT: Duration = Duration::from_millis(100);
+const SLOW_FOR: Duration = Duration::from_secs(8);
 
 impl StoreGauges {
     pub(super) fn record_commit(&self, began: Instant) {
@@ -43,6 +49,14 @@ impl StoreGauges {
         times.add_duration(first.elapsed(), began.elapsed());
         self.last_commit_us
             .store(u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        let mut since = abort_if_poisoned(self.slow_since.lock());
+        *since = since.or(Some(Instant::now())).filter(|_| began.elapsed() >= SLOW_COMMIT);
+    }
+
+    /// The duration of commits in milliseconds, if all have been slow for several seconds.
+    pub fn slow_commit_ms(&self) -> Option<u64> {
+        abort_if_poisoned(self.slow_since.lock()).filter(|since| since.elapsed() >= SLOW_FOR)?;
+        Some(self.commit_us()? / 1_000)
     }
 
     /// The mean duration of the recent commits without the longest one, in microseconds. If they

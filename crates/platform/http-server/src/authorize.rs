@@ -4,7 +4,7 @@
 //! `Authorization: Basic`, or with the certificate of its connection. A login takes precedence over
 //! the certificate.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use access::{ApiToken, Operation, PlainLogin, ResourceType, binding::CLUSTER_NAME};
 use auth::{
@@ -22,7 +22,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use common::{BrokerId, CertificateHolder, ClusterMember, PrincipalName};
 use futures_util::future::BoxFuture;
 use http_api::{
-    ErrorCode, ForwardedUser, Problem, headers,
+    ErrorCode, ForwardedUser, Problem,
+    diagnosis::Resource,
+    headers,
     rights::Right,
     route::{Route, Work},
     routes,
@@ -34,6 +36,11 @@ use runtime::{
 use settings::services_json::AuthorizationMode;
 
 use super::{ProblemResponse, audit::AuditedRequest, endpoint::route_of};
+
+/// An extension of a request, in which [`authorize`] notes the user and the resource in the path.
+/// An outer middleware can thus attribute a refusal.
+#[derive(Debug, Clone, Default)]
+pub struct Requester(pub Arc<OnceLock<(PrincipalName, Option<Resource>)>>);
 
 /// Middleware that rejects unauthorized requests. Handlers receive the user's session and
 /// [`Permissions`].
@@ -68,6 +75,16 @@ async fn check(authorizer: &Arc<Authorizer>, parts: &mut Parts) -> Result<Permis
     let permissions = authorizer.permissions(&session);
     let route = route_of(&parts.extensions)
         .ok_or_else(|| Problem::new(ErrorCode::Internal, "no route is attached to the request"))?;
+    if let Some(Requester(noted)) = parts.extensions.remove() {
+        let resource_type = match route.right {
+            Right::Topic(_) => Some(ResourceType::Topic),
+            Right::Group(_) => Some(ResourceType::Group),
+            Right::Key(_) => Some(ResourceType::Key),
+            _ => None,
+        };
+        let name = resource_name(parts).await;
+        _ = noted.set((session.principal().name().clone(), resource_type.map(|it| Resource::new(it, name))));
+    }
     let owner = session.owner();
     let class = permissions.budget_class();
     let is_vital = matches!(owner, Owner::Network(_)) && is_vital(route, parts, &permissions);

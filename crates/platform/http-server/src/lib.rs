@@ -39,7 +39,7 @@ mod responses;
 mod schema_registry;
 
 pub use audit::AuditNote;
-pub use authorize::{authorize, refuse};
+pub use authorize::{Requester, authorize, refuse};
 pub use body_reader::{BodyReader, BodyTransfer, read_body};
 pub use conditional::{ConditionalLayer, ConditionalService, only_if};
 pub use endpoint::{Endpoint, assert_complete, body_bytes_max, endpoint, route_of, router};

@@ -32,6 +32,7 @@ impl IntoResponse for ProblemResponse {
         if let Some(seconds) = self.0.retry_after_seconds() {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
+        response.extensions_mut().insert(self.0);
         response
     }
 }

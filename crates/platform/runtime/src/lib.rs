@@ -44,6 +44,7 @@ pub mod lock;
 pub mod log_levels;
 pub mod memory;
 pub mod metrics;
+pub mod on_demand;
 pub mod open_files;
 pub mod parent;
 pub mod recent_logs;

@@ -127,7 +127,7 @@ fn expires_soon(expiry: &CertificateExpiry) -> bool {
 
 fn describe(expiry: &CertificateExpiry) -> String {
     match seconds_left(expiry) {
-        0 => format!("{} has expired", expiry.file),
+        0 => format!("{} {}", expiry.file, Check::HAS_EXPIRED),
         left => format!("{} expires in {} days", expiry.file, left / SECONDS_PER_DAY),
     }
 }

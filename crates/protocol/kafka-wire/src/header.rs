@@ -186,13 +186,28 @@ pub fn encode_response<R: Response>(
     version: i16,
     response: &R,
 ) -> Result<Frame, EncodeError> {
+    encode_response_with_error(correlation_id, version, response).map(|(frame, _)| frame)
+}
+
+/// Like [`encode_response`], but also returns the first error in the response that is not
+/// retriable.
+///
+/// # Errors
+/// Returns an error if `version` cannot represent a value of the response.
+pub fn encode_response_with_error<R: Response>(
+    correlation_id: i32,
+    version: i16,
+    response: &R,
+) -> Result<(Frame, Option<crate::ErrorCode>), EncodeError> {
     let mut bytes = frame_start();
     bytes.extend_from_slice(&correlation_id.to_be_bytes());
     if response_header_is_flexible(R::KEY, version >= R::FLEXIBLE_SINCE) {
         bytes.push(0);
     }
-    let (bytes, inserts) = response.write_body(bytes, version)?;
-    finish_frame(bytes, inserts, R::NAME, version)
+    let encoder = crate::message::encode_body(response, bytes, version)?;
+    let error = encoder.final_error();
+    let (bytes, inserts) = encoder.finish();
+    Ok((finish_frame(bytes, inserts, R::NAME, version)?, error))
 }
 
 /// Creates the frame of a request.

@@ -82,6 +82,7 @@ pub use float64::Float64;
 pub use frame::{Frame, FrameError, FrameReader, Piece};
 pub use header::{
     IncomingRequest, IncomingRequestError, RequestHeader, decode_response, encode_request, encode_response,
+    encode_response_with_error,
 };
 pub use message::{Message, Request, Response};
 pub use messages::ApiKey;

@@ -50,13 +50,21 @@ pub trait Message: Struct + Default + Clone + PartialEq + fmt::Debug {
     /// # Errors
     /// Returns an error if `version` cannot represent a value of the message.
     fn write_body(&self, bytes: Vec<u8>, version: i16) -> Result<(Vec<u8>, Vec<Insert>), EncodeError> {
-        let mut encoder = Encoder::new(bytes, Self::NAME, version, version >= Self::FLEXIBLE_SINCE);
-        if !Self::VERSIONS.contains(&version) {
-            return Err(encoder.error("ApiVersion", "the message does not support this version"));
-        }
-        self.encode(&mut encoder)?;
-        Ok(encoder.finish())
+        encode_body(self, bytes, version).map(Encoder::finish)
     }
+}
+
+pub(crate) fn encode_body<M: Message>(
+    body: &M,
+    bytes: Vec<u8>,
+    version: i16,
+) -> Result<Encoder, EncodeError> {
+    let mut encoder = Encoder::new(bytes, M::NAME, version, version >= M::FLEXIBLE_SINCE);
+    if !M::VERSIONS.contains(&version) {
+        return Err(encoder.error("ApiVersion", "the message does not support this version"));
+    }
+    body.encode(&mut encoder)?;
+    Ok(encoder)
 }
 
 /// The body of a request.

@@ -24,6 +24,10 @@ const DEFAULT_BROKERS: [u16; 3] = [19092, 19093, 19094];
 /// Maximum time for one request to one node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Bounds of the time for TCP and TLS together. The maximum allows for a round trip of 1.2 s.
+const CONNECT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(3);
+
 /// The configuration that contains the addresses of the cluster.
 pub enum ConfiguredCluster {
     /// A named cluster.
@@ -227,7 +231,9 @@ impl ConnectionArgs {
             retry_timeout: self.retry_time(),
             attempt_timeout: self.timeout.min(ATTEMPT_TIMEOUT),
         };
-        Ok(MetadataClient::new(self.http(), self.nodes()?, options).reading_from_controller())
+        Ok(MetadataClient::new(self.http(), self.nodes()?, options)
+            .reading_from_controller()
+            .with_patient_discovery())
     }
 
     /// How long to retry.
@@ -238,6 +244,8 @@ impl ConnectionArgs {
     /// Creates an HTTP client for requests to individual nodes.
     pub fn http(&self) -> HttpClient {
         HttpClient::new(HttpOptions {
+            // A node that hangs must leave time for the other two.
+            connect_timeout: (self.timeout / 3).clamp(CONNECT_TIMEOUT_MIN, CONNECT_TIMEOUT_MAX),
             request_timeout: self.timeout.min(ATTEMPT_TIMEOUT),
             ..HttpOptions::default()
         })

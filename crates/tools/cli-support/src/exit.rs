@@ -135,14 +135,26 @@ fn is_refused_as_plain(error: &CallError) -> bool {
     }
 }
 
+/// Whether an error message means that no process listens on the port. After any other error, the
+/// cluster may be running, and `dmq up` would start a second one.
+pub fn is_connection_refused(error: &str) -> bool {
+    error.to_ascii_lowercase().contains("connection refused")
+}
+
 /// The advice about a queue that does not exist.
 pub const QUEUE_ADVICE: &str = "`dmq job list` lists all queues";
 
 /// Suggests a solution if the error message does not contain one.
 fn advice(error: &CallError) -> Option<&'static str> {
+    const START: &str =
+        "is the cluster running? Start one with `dmq up`, or specify another one with --metadata";
     match error {
+        CallError::NoResponse(error) if error.is_connection_refused() => Some(START),
+        CallError::NoLeader(error) if error.failures.iter().all(|it| is_connection_refused(it)) => {
+            Some(START)
+        }
         CallError::NoResponse(_) | CallError::NoLeader(_) => {
-            Some("is the cluster running? Start one with `dmq up`, or specify another one with --metadata")
+            Some("`dmq cluster status` shows the state of each node")
         }
         CallError::Problem(problem) => match problem.code {
             ErrorCode::UnknownTopic => Some("`dmq topic list` lists all topics"),
@@ -279,6 +291,17 @@ mod tests {
         assert_eq!(exit(problem(ErrorCode::QuorumUnavailable)), Exit::Unavailable);
         assert_eq!(exit(CallError::OutcomeUnknown { detail: "x".into() }), Exit::Unknown);
         assert_eq!(exit(CallError::NotController { url: "x".into(), leader: None }), Exit::Unavailable);
+    }
+
+    #[test]
+    fn only_refused_connections_suggest_starting_a_cluster() {
+        let refused = "Connection refused (os error 111)";
+        for (other, advice) in [(refused, "`dmq up`"), ("timed out after 3000 ms", "`dmq cluster status`")] {
+            let failures = vec![refused.to_owned(), other.to_owned()];
+            let error = CallError::NoLeader(DiscoveryError { failures, refused_login: None });
+            let message = Failure::from(error).message;
+            assert!(message.contains(advice), "{message}");
+        }
     }
 
     #[test]

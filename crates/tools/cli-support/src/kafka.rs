@@ -16,7 +16,7 @@ use crate::{
     connection::{ConfiguredCluster, ConnectionArgs, bootstrap_variable, parse_brokers},
     connector::Connector,
     denials::{denied_resource, missing_permission, refused_login},
-    exit::{Exit, Failure, tls_advice},
+    exit::{Exit, Failure, is_connection_refused, tls_advice},
     security::encrypt_connections,
 };
 
@@ -176,8 +176,12 @@ impl From<ClusterError> for Failure {
             }
             ClusterError::NoBroker { errors } => {
                 let advice = tls_advice().filter(|_| errors.iter().any(has_disconnected));
-                let advice = advice
-                    .unwrap_or("is the cluster up? `dmq up` starts one here, --bootstrap names another");
+                let is_stopped = errors.iter().all(|error| is_connection_refused(&error.to_string()));
+                let advice = advice.unwrap_or(if is_stopped {
+                    "is the cluster up? `dmq up` starts one here, --bootstrap names another"
+                } else {
+                    "`dmq doctor` checks the connection to each broker; --bootstrap names other brokers"
+                });
                 format!("{error}\n     {advice}")
             }
             error => error.to_string(),

@@ -152,6 +152,13 @@ pub fn highlighted(text: String) -> String {
     if HIGHLIGHT.load(Ordering::Relaxed) { format!("{RED}{text}{PLAIN}") } else { text }
 }
 
+/// Replaces control characters and bidirectional overrides with `?`. Clients choose their own ids,
+/// and could otherwise manipulate the operator's terminal.
+pub fn printable(text: &str) -> String {
+    let is_override = |char: char| matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.replace(|char: char| char.is_control() || is_override(char), "?")
+}
+
 /// A table with a header. Each column is as wide as its widest cell.
 pub struct Table<const N: usize>(Vec<Vec<String>>);
 
@@ -161,15 +168,16 @@ impl<const N: usize> Table<N> {
         Self(vec![head.map(str::to_owned).into()])
     }
 
+    /// Adds a row. Cells cannot contain colors or line breaks; see [`printable`].
     pub fn row(&mut self, cells: [String; N]) {
-        self.0.push(cells.into());
+        self.0.push(cells.iter().map(|cell| printable(cell)).collect());
     }
 
     /// Adds a column on the right, with one cell for each row.
     pub fn column(&mut self, name: &str, cells: impl IntoIterator<Item = String>) {
         let column = std::iter::once(name.to_owned()).chain(cells);
         for (row, cell) in self.0.iter_mut().zip(column) {
-            row.push(cell);
+            row.push(printable(&cell));
         }
     }
 
@@ -218,10 +226,11 @@ fn write_line(
 const RED: &str = "\x1b[31m";
 const PLAIN: &str = "\x1b[0m";
 
-/// Whether a cell reports a problem: a process that is down, or a number of affected partitions.
+/// Whether a cell reports a problem: something that has stopped, or a number of affected items.
 fn is_problem(column: &str, cell: &str) -> bool {
     match column {
-        "OFFLINE" | "UNDER-REPLICATED" | "NOT IN SYNC" => !matches!(cell, "0" | "-"),
+        "OFFLINE" | "UNDER-REPLICATED" | "NOT IN SYNC" | "DEAD" => !matches!(cell, "0" | "-"),
+        "NEXT" => cell == "paused",
         _ => matches!(cell, "OFFLINE" | "NO RESPONSE"),
     }
 }
@@ -250,6 +259,16 @@ mod tests {
         table.write(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
         assert_eq!(text, "ID   STATUS\n101  ONLINE\n7    -\n");
+    }
+
+    #[test]
+    fn cells_cannot_manipulate_the_terminal() {
+        let mut table = Table::new(["A"]);
+        table.row(["\x1b[2J\n".into()]);
+        table.column("B", ["a\u{202e}b".to_owned()]);
+        let mut out = Vec::new();
+        table.write(&mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), "A      B\n?[2J?  a?b\n");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 // @ts-check
 /** Changes of the cluster, with the same command for a terminal. */
-import { html } from './view.js';
-import { ApiError, call, path, randomKey } from './api.js';
+import { html, nothing } from './view.js';
+import { ApiError, call, path, query, randomKey } from './api.js';
 import { app, change } from './state.js';
 import { count, exact, shell } from './format.js';
 
@@ -15,15 +15,29 @@ const open = (/** @type {string} */ place) => {
 /** The replication factor of new topics. */
 const replicas = () => String(Math.min(3, app.overview?.brokers.length || 3));
 
-/** JSON objects and arrays are sent as they are, all other text as a string. @param {string} text */
-export function recordValue(text) {
-  if (!/^\s*[[{]/.test(text)) return text;
+const ENCODINGS = ['with the schema', 'as plain text'];
+
+/** The subjects for the keys and the values of a topic. @typedef {{keySchema?: string, valueSchema?: string}} Subjects */
+
+/** @param {string} topic @returns {Promise<Subjects>} */
+async function subjectsOf(topic) {
+  /** @type {string[]} */ const all = await call(`/api/v1/registry/subjects${query({ subjectPrefix: `${topic}-` })}`);
+  const [keySchema, valueSchema] = ['key', 'value'].map(part => all.find(name => name === `${topic}-${part}`));
+  return { keySchema, valueSchema };
+}
+
+/**
+ * Text as JSON. Objects and arrays stay as they are, and with a schema so do all other JSON values.
+ * @param {string} text @param {string} [subject]
+ */
+export function asJson(text, subject) {
   try {
     JSON.parse(text);
+    if (subject || /^\s*[[{]/.test(text)) return text;
   } catch {
-    return text;
+    // It is sent as a string.
   }
-  return { json: text };
+  return JSON.stringify(text);
 }
 
 /**
@@ -39,25 +53,37 @@ const headersOf = (text = '') =>
       return { key: key.trim(), value };
     });
 
-/** The request of one record. The value keeps its exact text, such as `12.50`. @param {Values} values */
-export function recordBody({ key, value, headers: lines }) {
-  const sent = recordValue(value);
+/**
+ * The request of one record. The value keeps its exact text, such as `12.50`.
+ * @param {Values} values @param {Subjects} [subjects]
+ */
+export function recordBody({ key, value, headers: lines }, { keySchema, valueSchema } = {}) {
   const headers = headersOf(lines);
-  const text = typeof sent === 'string' ? JSON.stringify(sent) : sent.json;
-  return (
-    `{"records": [{${key ? `"key": ${JSON.stringify(key)}, ` : ''}"value": ` +
-    `${text}${headers.length ? `, "headers": ${JSON.stringify(headers)}` : ''}}]}`
-  );
+  const members = (/** @type {Record<string, unknown>} */ all) =>
+    Object.entries(all)
+      .flatMap(([name, json]) => (json ? [`"${name}": ${json}`] : []))
+      .join(', ');
+  const record = members({
+    key: key && (keySchema ? asJson(key, keySchema) : JSON.stringify(key)),
+    value: asJson(value, valueSchema),
+    headers: headers.length && JSON.stringify(headers),
+  });
+  return `{${members({
+    keySchema: key && JSON.stringify(keySchema),
+    valueSchema: JSON.stringify(valueSchema),
+    records: `[{${record}}]`,
+  })}}`;
 }
 
-/** Writes a record. Creates the topic if it does not exist. @param {Values} values */
+/** Writes a record, by default with the schemas of its topic. Creates the topic if necessary. @param {Values} values */
 export async function produceRecord(values) {
+  const subjects = values.encoding === ENCODINGS[1] ? {} : await subjectsOf(values.topic);
   const incomplete = headersOf(values.headers).find(header => header.value === undefined);
   if (incomplete) throw new Error(`The header “${incomplete.key}” has no value. Write it as ${incomplete.key}=text.`);
   const send = async () => {
     const response = await fetch(path`/api/v1/topics/${values.topic}/records`, {
       method: 'POST',
-      body: recordBody(values),
+      body: recordBody(values, subjects),
       headers: { 'content-type': 'application/json', 'x-dmq-console': '1', 'idempotency-key': key },
     });
     return { ok: response.ok, json: await response.json() };
@@ -76,46 +102,79 @@ export async function produceRecord(values) {
   return `Written to ${values.topic}, partition ${partition}, offset ${exact(offset)}.`;
 }
 
-/** @param {Values} values */
-function produceWithDmq({ topic, key, value, headers }) {
+/** @param {Values} values @param {Subjects} subjects */
+function produceWithDmq({ topic, key, value, headers }, { keySchema, valueSchema }) {
   const command = `dmq produce ${shell(topic)}${headersOf(headers)
     .map(it => ` -H ${shell(`${it.key}=${it.value ?? ''}`)}`)
     .join('')}`;
+  if (valueSchema || (key && keySchema)) {
+    const json = (/** @type {string} */ text, /** @type {string | undefined} */ subject) =>
+      subject ? asJson(text, subject).replace(/\s*\n\s*/g, ' ') : JSON.stringify(text);
+    const line = `{${key ? `"key": ${json(key, keySchema)}, ` : ''}"value": ${json(value, valueSchema)}}`;
+    const options = [
+      key && keySchema && `--key-schema ${shell(keySchema)}`,
+      valueSchema && `--schema ${shell(valueSchema)}`,
+    ];
+    return `printf '%s\\n' ${shell(line)} | ${command} --json ${options.filter(Boolean).join(' ')}`;
+  }
   // Each line is a record, the first colon ends the key, and `echo` of some shells interprets backslashes and options.
   if (/[\n\\]/.test(key + value) || key.includes(':') || /^-/.test(key || value))
     return `printf '%s\\n' ${shell(JSON.stringify({ key: key || undefined, value }))} | ${command} --json`;
   return key ? `echo ${shell(`${key}:${value}`)} | ${command} --key-separator :` : `echo ${shell(value)} | ${command}`;
 }
 
-/** @param {Values} values */
-export const produceCommand = values => ({
+/** @param {Values} values @param {Subjects} [subjects] */
+export const produceCommand = (values, subjects = {}) => ({
   curl:
     `curl -s ${location.host}${path`/api/v1/topics/${values.topic}/records`} -H 'content-type: ` +
-    `application/json' -d ${shell(recordBody(values))}`,
-  dmq: produceWithDmq(values),
+    `application/json' -d ${shell(recordBody(values, subjects))}`,
+  dmq: produceWithDmq(values, subjects),
 });
 
-/** @param {string} topic @param {string} [key] @param {string} [value] @param {string} [headers] @returns {Action} */
-export const produce = (topic, key = '', value = '', headers = '') => ({
-  title: 'Produce a record',
-  fields: [
-    { name: 'topic', label: 'Topic', value: topic },
-    { name: 'key', label: 'Key', value: key, optional: true },
-    { name: 'value', label: 'Value', value, type: 'area', hint: 'JSON or text' },
-    {
-      name: 'headers',
-      label: 'Headers',
-      value: headers,
-      type: 'area',
-      rows: 2,
-      optional: true,
-      hint: 'One per line, such as source=shop',
+/** @param {string} topic @returns {Action} */
+export function produce(topic, key = '', value = '', headers = '', isPlain = false) {
+  /** The subjects by topic, or `null` if the registry has failed. @type {Map<string, Subjects | null>} */
+  const known = new Map();
+  const namesOf = (/** @type {string} */ topic) =>
+    Object.values(known.get(topic) ?? {})
+      .filter(Boolean)
+      .join(' and ');
+  return {
+    title: 'Produce a record',
+    fields: [
+      { name: 'topic', label: 'Topic', value: topic },
+      { name: 'key', label: 'Key', value: key, optional: true },
+      { name: 'value', label: 'Value', value, type: 'area', hint: 'JSON or text' },
+      {
+        name: 'headers',
+        label: 'Headers',
+        value: headers,
+        type: 'area',
+        rows: 2,
+        optional: true,
+        hint: 'One per line, such as source=shop',
+      },
+      {
+        name: 'encoding',
+        label: 'Encode',
+        options: ENCODINGS,
+        value: ENCODINGS[Number(isPlain)],
+        when: ({ topic }) => known.get(topic) === null || Boolean(namesOf(topic)),
+      },
+    ],
+    button: 'Produce',
+    command: values => produceCommand(values, (values.encoding === ENCODINGS[0] && known.get(values.topic)) || {}),
+    async preview({ topic, encoding }) {
+      if (topic && !known.has(topic)) known.set(topic, await subjectsOf(topic).catch(() => null));
+      if (known.get(topic) === null) return html`<p class="t-warn">It is unknown whether this topic has a schema.</p>`;
+      if (!namesOf(topic)) return nothing;
+      return encoding === ENCODINGS[0]
+        ? html`<p class="dim long">The broker encodes the JSON with the latest version of ${namesOf(topic)}.</p>`
+        : html`<p class="t-warn long">Consumers that expect ${namesOf(topic)} cannot read plain text.</p>`;
     },
-  ],
-  button: 'Produce',
-  command: produceCommand,
-  submit: produceRecord,
-});
+    submit: produceRecord,
+  };
+}
 
 /** @returns {Action} */
 export const createTopic = () => ({
@@ -181,7 +240,7 @@ export const deleteTopic = (name, topicId) => {
     async submit() {
       await call(url + path`?topicId=${topicId}`, { method: 'DELETE' });
       open('/topics');
-      return `Deleted ${name}. You can restore it on the page Deleted topics.`;
+      return `Deleted ${name}. You can restore it below the list of topics.`;
     },
   };
 };

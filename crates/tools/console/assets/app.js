@@ -35,7 +35,7 @@ import { quotasPage } from './quotas.js';
 import { userPage, usersPage } from './users.js';
 import { timelinePage } from './timeline.js';
 import { settingsPage } from './settings.js';
-import { deletedTopicsPage } from './deleted.js';
+import { refreshUsage } from './sections.js';
 
 /** How long a message is visible. */
 const NOTICE_MS = 6000;
@@ -50,7 +50,7 @@ export function route(path, search) {
   if (at > 0 && !section) return pastPage(search);
   switch (section) {
     case 'topics':
-      return name ? topicPage(name, search) : topicsPage();
+      return name ? topicPage(name, search) : topicsPage(search);
     case 'groups':
       return name ? groupPage(name) : groupsPage();
     case 'brokers':
@@ -79,8 +79,6 @@ export function route(path, search) {
       return search.has('version') || search.has('at') ? pastPage(search) : timelinePage(search);
     case 'settings':
       return settingsPage(search);
-    case 'deleted-topics':
-      return deletedTopicsPage(search);
     case 'drills':
       return drillsPage();
     case 'logs':
@@ -232,6 +230,7 @@ function receive(overview) {
   app.receivedAt = Date.now();
   if (!document.hidden) app.update();
   if (isFirst) refresh();
+  else if (overview.features && !document.hidden) refreshUsage();
 }
 
 /** Delays work that would compete with the first drawing. Hidden tabs draw nothing. @param {() => unknown} work */

@@ -5,9 +5,10 @@ import { path } from './api.js';
 import { app, openForm, read, resource } from './state.js';
 import { address, bytes, capital, count, exact, latency, moment, shell, short } from './format.js';
 import { mark, spark, timeline } from './charts.js';
+import { linkMatrix, writePath } from './delays.js';
 import { brokerButtons, drain, rebalance } from './moves.js';
 import { replicaMap } from './overview.js';
-import { problemList, stopCell, stopOf } from './problems.js';
+import { causeOf, problemList, stopCell, stopOf } from './problems.js';
 import { choose, trend, trends } from './throughput.js';
 import { eventTable } from './timeline.js';
 import { readHistory } from './events.js';
@@ -20,12 +21,24 @@ const TRENDS_MAX = 30;
 const statusOf = ({ status, isSilent, isDemoted }) =>
   isSilent ? 'no response' : isDemoted && status === 'ONLINE' ? 'demoted' : status;
 
-/** The problems of one broker, or of all. @param {string} [id] */
-const problemsOf = id =>
-  (app.overview?.problems ?? []).filter(
-    (/** @type {any} */ it) =>
-      !it.kind.startsWith('GROUP_') && (id ? it.subject === `broker ${id}` : /^broker \d/.test(it.subject)),
-  );
+/** The problems of one broker, or of all, with their consequences. @param {string} [id] */
+function problemsOf(id) {
+  const isOwn = (/** @type {any} */ it) =>
+    it && !it.kind.startsWith('GROUP_') && (id ? it.subject === `broker ${id}` : /^broker \d/.test(it.subject));
+  return (app.overview?.problems ?? []).filter((/** @type {any} */ it) => isOwn(it) || isOwn(causeOf(it)));
+}
+
+/** Tooltips are not enough for a reason that contradicts "can stop". @param {any[]} brokers */
+const outages = brokers =>
+  brokers
+    .map(it => stopOf(`broker ${it.brokerId}`))
+    .filter(stop => stop?.answer === 'WITH_OUTAGE')
+    .map(
+      stop =>
+        html`<p class="caption">
+          <span class="t-warn">Stopping ${stop.process} causes an outage:</span> ${stop.reason}.
+        </p>`,
+    );
 
 /** @returns {import('./state.js').Page} */
 export function brokersPage() {
@@ -53,53 +66,57 @@ export function brokersPage() {
           <p>${summary?.detail} Rates are averages of the last 10 s.</p>
           ${problemList(problemsOf())}
         </section>
-        <table>
-          <thead>
-            <tr>
-              <th>Broker</th>
-              <th>Status</th>
-              <th class="num">Records/s</th>
-              <th class="wide"><span class="hidden">Last 15 minutes</span></th>
-              <th class="num wide">Written/s</th>
-              <th class="num wide">Sent/s</th>
-              <th class="num wide">p99</th>
-              <th class="num wide">Logs</th>
-              <th class="num">Disk free</th>
-              <th class="num wide">Leads</th>
-              <th class="num wide">Replicas</th>
-              <th class="num">Can stop</th>
-            </tr>
-          </thead>
-          <tbody>
-            ${repeat(
-              brokers,
-              (/** @type {any} */ it) => it.brokerId,
-              (/** @type {any} */ it) =>
-                html`<tr>
-                  <td>
-                    <a data-row href=${`/brokers/${it.brokerId}`}><b>${it.brokerId}</b></a>
-                  </td>
-                  <td>
-                    <span class="say"
-                      >${mark(it.status !== 'ONLINE' ? 'bad' : it.isSilent || it.isDemoted ? 'warn' : 'ok')}${statusOf(it)}</span
-                    >
-                  </td>
-                  <td class="num">${short(it.recordsIn)}</td>
-                  <td class="wide">${spark(load.of(it.brokerId))}</td>
-                  <td class="num dim wide">${bytes(it.bytesIn)}</td>
-                  <td class="num dim wide">${bytes(it.bytesOut)}</td>
-                  <td class="num wide">${latency(it.produceP99Ms)}</td>
-                  <td class="num dim wide">${bytes(it.sizeBytes)}</td>
-                  <td class="num">
-                    ${bytes(it.diskFreeBytes)}${it.diskBytes ? html`<span class="faint wide"> of ${bytes(it.diskBytes)}</span>` : nothing}
-                  </td>
-                  <td class="num dim wide">${exact(it.leaderPartitions)}</td>
-                  <td class="num dim wide">${exact(it.replicaPartitions)}</td>
-                  ${stopCell(`broker ${it.brokerId}`)}
-                </tr>`,
-            )}
-          </tbody>
-        </table>
+        <section>
+          <table>
+            <thead>
+              <tr>
+                <th>Broker</th>
+                <th>Status</th>
+                <th class="num">Records/s</th>
+                <th class="wide"><span class="hidden">Last 15 minutes</span></th>
+                <th class="num wide">Written/s</th>
+                <th class="num wide">Sent/s</th>
+                <th class="num wide">p99</th>
+                <th class="num wide">Logs</th>
+                <th class="num">Disk free</th>
+                <th class="num wide">Leads</th>
+                <th class="num wide">Replicas</th>
+                <th class="num">Can stop</th>
+              </tr>
+            </thead>
+            <tbody>
+              ${repeat(
+                brokers,
+                (/** @type {any} */ it) => it.brokerId,
+                (/** @type {any} */ it) =>
+                  html`<tr>
+                    <td>
+                      <a data-row href=${`/brokers/${it.brokerId}`}><b>${it.brokerId}</b></a>
+                    </td>
+                    <td>
+                      <span class="say"
+                        >${mark(it.status !== 'ONLINE' ? 'bad' : it.isSilent || it.isDemoted ? 'warn' : 'ok')}${statusOf(it)}</span
+                      >
+                    </td>
+                    <td class="num">${short(it.recordsIn)}</td>
+                    <td class="wide">${spark(load.of(it.brokerId))}</td>
+                    <td class="num dim wide">${bytes(it.bytesIn)}</td>
+                    <td class="num dim wide">${bytes(it.bytesOut)}</td>
+                    <td class="num wide">${latency(it.produceP99Ms)}</td>
+                    <td class="num dim wide">${bytes(it.sizeBytes)}</td>
+                    <td class="num">
+                      ${bytes(it.diskFreeBytes)}${it.diskBytes ? html`<span class="faint wide"> of ${bytes(it.diskBytes)}</span>` : nothing}
+                    </td>
+                    <td class="num dim wide">${exact(it.leaderPartitions)}</td>
+                    <td class="num dim wide">${exact(it.replicaPartitions)}</td>
+                    ${stopCell(`broker ${it.brokerId}`)}
+                  </tr>`,
+              )}
+            </tbody>
+          </table>
+          ${outages(brokers)}
+        </section>
+        <div class="cols start">${writePath(brokers)}${linkMatrix(brokers)}</div>
         ${map.view()}`;
     },
   };
@@ -108,7 +125,10 @@ export function brokersPage() {
 /** @param {any} broker @param {any} stop */
 function headline({ brokerId: id, status }, stop) {
   if (status === 'OFFLINE') return `Broker ${id} is OFFLINE.`;
-  return !stop ? `Broker ${id}` : stop.canStop ? `Broker ${id} can be stopped now.` : `Do not stop broker ${id} now.`;
+  if (stop?.answer === 'YES') return `Broker ${id} can be stopped now.`;
+  if (stop?.answer === 'WITH_OUTAGE')
+    return html`Broker ${id} can be stopped, but <span class="t-warn">with an outage</span>.`;
+  return stop?.answer === 'NO' ? `Do not stop broker ${id} now.` : `Broker ${id}`;
 }
 
 /** @param {string} id @returns {import('./state.js').Page} */
@@ -157,7 +177,7 @@ export function brokerPage(id) {
           <h1>${headline(broker, stop)}</h1>
           ${
             stop && broker.status !== 'OFFLINE' ? html`<p>${capital(stop.reason)}.</p>` : nothing
-          }${problemList(problemsOf(stop?.canStop === false ? undefined : id))}
+          }${problemList(problemsOf(stop?.answer === 'NO' ? undefined : id))}
         </section>
         <div class="cols two">
           <section>
@@ -174,21 +194,24 @@ export function brokerPage(id) {
               </tbody>
             </table>
           </section>
-          <section>
-            ${
-              load.data && load.data.values.length > 1
-                ? html`<div class="head"><h2>Records written per second</h2></div>
-                    ${timeline({
-                      ...load.data,
-                      first: load.data.values,
-                      label: 'Records per second',
-                      format: short,
-                      markers: [],
-                      choose,
-                    })}`
-                : nothing
-            }
-          </section>
+          <div class="stack">
+            <section>
+              ${
+                load.data && load.data.values.length > 1
+                  ? html`<div class="head"><h2>Records written per second</h2></div>
+                      ${timeline({
+                        ...load.data,
+                        first: load.data.values,
+                        label: 'Records per second',
+                        format: short,
+                        markers: [],
+                        choose,
+                      })}`
+                  : nothing
+              }
+            </section>
+            ${writePath(app.overview.brokers, broker)}
+          </div>
         </div>
         <section>${settings.view()}</section>
         ${

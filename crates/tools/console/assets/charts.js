@@ -187,6 +187,14 @@ export const mark = state =>
     <path d=${SHAPES[state]} />
   </svg>`;
 
+/** A headline. Its lines never end between a number and its unit. @param {string} text */
+export const heading = text =>
+  html`<h1>
+    ${text
+      .split(/(\b\d[\d,.]* (?:ms|s|min|h|days?|[kMGTP]?i?B|records?|partitions?)\b)/)
+      .map((part, i) => (i % 2 ? html`<span class="unit">${part}</span>` : part))}
+  </h1>`;
+
 /** The columns of a replica map are combined if there are more partitions than this. */
 const COLUMNS_MAX = 400;
 /** The maximum width of a column. */
@@ -202,45 +210,42 @@ export function replicas(map) {
 }
 
 /**
- * One lane for each broker, with a mark for each partition. With many partitions, a column shows its
- * worst one.
+ * One block for each topic. It has a lane for each broker, with a mark for each partition. With many partitions, a
+ * column shows its worst one.
  * @param {ReplicaMap} map
  */
 function draw({ topics, brokers }) {
   const total = topics.reduce((sum, [, partitions]) => sum + partitions, 0);
   if (!total) return nothing;
   const perColumn = Math.ceil(total / COLUMNS_MAX);
-  const columns = Math.ceil(total / perColumn);
-  const lane = (/** @type {string} */ digits) => {
+  const lane = (/** @type {number} */ id, /** @type {string} */ digits) => {
     /** @type {Record<string, string>} */ const paths = { 1: '', 2: '', 3: '' };
+    const columns = Math.ceil(digits.length / perColumn);
     for (let column = 0; column < columns; column++) {
       const part = digits.slice(column * perColumn, (column + 1) * perColumn);
       const state = part.includes('1') ? '1' : part.includes('3') ? '3' : part.includes('2') ? '2' : '0';
-      if (state !== '0') paths[state] += `M${column + 0.08} 0h.84v9h-.84z`;
+      if (state !== '0') paths[state] += `M${column} 0h.88v9H${column}z`;
     }
-    return paths;
+    const number = (/** @type {string} */ digit) => short(digits.split(digit).length - 1);
+    const text = `Broker ${id}: leads ${number('3')} partitions, follows ${number('2')}, ${number('1')} replicas are not in sync`;
+    return html`<div data-broker=${id}>
+      <svg viewBox=${`0 0 ${columns} 9`} preserveAspectRatio="none" role="img" aria-label=${text}>
+        <path class="leads" d=${paths[3]} />
+        <path class="follows" d=${paths[2]} />
+        <path class="lacks" d=${paths[1]} />
+      </svg>
+    </div>`;
   };
-  const text = (/** @type {number} */ id, /** @type {string} */ digits) => {
-    const number = (/** @type {string} */ digit) => digits.split(digit).length - 1;
-    return (
-      `Broker ${id}: leads ${short(number('3'))} partitions, ` +
-      `follows ${short(number('2'))}, ${short(number('1'))} replicas are not in sync`
-    );
-  };
-  return html`<div class="loom" style=${`max-width:${COLUMN_REM * columns + 3}rem`}>
-    ${brokers.map(([id, digits]) => {
-      const paths = lane(digits);
-      return html`<div>
-        <span>${id}</span
-        ><svg viewBox=${`0 0 ${columns} 9`} preserveAspectRatio="none" role="img" aria-label=${text(id, digits)}>
-          <path class="leads" d=${paths[3]} />
-          <path class="follows" d=${paths[2]} />
-          <path class="lacks" d=${paths[1]} />
-        </svg>
-      </div>`;
+  let end = 0;
+  return html`<div class="loom">
+    ${topics.map(([name, partitions]) => {
+      const start = end;
+      end += partitions;
+      const columns = Math.ceil(partitions / perColumn);
+      return html`<figure style=${`flex-grow:${columns};--width:${COLUMN_REM * columns}rem`}>
+        <figcaption title=${name || nothing}>${name || 'other topics'}</figcaption>
+        ${brokers.map(([id, digits]) => lane(id, digits.slice(start, end)))}
+      </figure>`;
     })}
-    <div class="names" aria-hidden="true">
-      <span></span>${topics.map(([name, partitions]) => html`<em style=${`flex:${partitions} 0 0`}>${name}</em>`)}
-    </div>
   </div>`;
 }

@@ -4,6 +4,11 @@ import { html, nothing } from './view.js';
 import { query } from './api.js';
 import { decode } from './format.js';
 
+/** Only the beginning of a longer text is shown, and JSON is not formatted. */
+export const TEXT_MAX = 100000;
+/** Longer values have no colours. */
+const COLORED_MAX = 5000;
+
 /**
  * @typedef {{id?: number, subject?: string, version?: number, schemaType?: string, message?: string, error?: string}}
  * RecordSchema
@@ -77,9 +82,9 @@ export function shown(data, charsMax) {
   return { ...found, text, isPlain: !isFramed && !found.isBinary && found.size !== undefined };
 }
 
-/** @param {RecordSchema} schema */
-export const schemaName = ({ id, subject, version }) =>
-  subject ? `${subject}, version ${version}` : `schema ${id ?? 'unknown'}`;
+/** @param {RecordSchema} [schema] */
+export const schemaName = schema =>
+  !schema ? '' : schema.subject ? `${schema.subject}, version ${schema.version}` : `schema ${schema.id ?? 'unknown'}`;
 
 /** The line above a key or value. @param {RecordSchema} [schema] */
 export function schemaNote(schema) {
@@ -93,4 +98,31 @@ export function schemaNote(schema) {
       >
     </p>
     ${error ? html`<p class="note long t-bad">Not decoded: ${error}</p>` : nothing}`;
+}
+
+/** JSON with line breaks. Numbers keep their text, such as `12.50`. @param {string} text */
+export function pretty(text) {
+  if (text.length > TEXT_MAX || !/^\s*[[{]/.test(text)) return text;
+  let out = '';
+  let depth = 0;
+  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
+    if (token === '}' || token === ']') {
+      depth--;
+      out = /[[{]\s*$/.test(out) ? out.trimEnd() : `${out}\n${'  '.repeat(Math.max(0, depth))}`;
+    }
+    out += token;
+    if (token === '{' || token === '[') depth++;
+    if (token === '{' || token === '[' || token === ',') out += `\n${'  '.repeat(Math.max(0, depth))}`;
+    if (token === ':') out += ' ';
+  }
+  return out;
+}
+
+/** Emphasizes the strings in JSON. @param {string} text */
+export function colored(text) {
+  if (text.length > COLORED_MAX || !/^[[{]/.test(text)) return text;
+  const parts = text.split(/("(?:[^"\\]|\\.)*")/);
+  return parts.map((part, i) =>
+    i % 2 ? html`<span class=${parts[i + 1].startsWith(':') ? 'faint' : 'string'}>${part}</span>` : part,
+  );
 }

@@ -2,9 +2,9 @@
 /** Deleted topics, which can be restored until their records are purged. */
 import { html, nothing, repeat } from './view.js';
 import { ApiError, call, path } from './api.js';
-import { app, change, openForm, read, resource } from './state.js';
+import { app, change, openForm, resource } from './state.js';
 import { count, duration, exact, shell, utc } from './format.js';
-import { failure, withoutData } from './refusal.js';
+import { failure, isRefused } from './refusal.js';
 
 /**
  * @typedef {{topic: {topicName: string, topicId: string, partitions: unknown[]}, restorableUntilMs: number}}
@@ -12,7 +12,7 @@ import { failure, withoutData } from './refusal.js';
  */
 
 const DELETED = '/api/v1/metadata/deleted-topics';
-const ROWS_MAX = 200;
+const ROWS_MAX = 20;
 const CHOICES = ['refuse to restore', 'restore anyway'];
 
 /** A queue with this name could deliver the restored records to another topic. @param {string} name */
@@ -84,7 +84,7 @@ const timeLeft = deleted => duration(Math.max(0, deleted.restorableUntilMs - (ap
 /** @param {DeletedTopic} it */
 const deletedRow = it =>
   html`<tr>
-    <td class="cut"><b>${it.topic.topicName}</b></td>
+    <td class="cut">${it.topic.topicName}</td>
     <td class="dim wide"><code>${it.topic.topicId}</code></td>
     <td class="num dim wide">${exact(it.topic.partitions.length)}</td>
     <td class="num" title=${utc(it.restorableUntilMs)}>${timeLeft(it)}</td>
@@ -94,71 +94,43 @@ const deletedRow = it =>
     </td>
   </tr>`;
 
-/** @param {URLSearchParams} search @returns {import('./state.js').Page} */
-export function deletedTopicsPage(search) {
-  const list = resource(async () => /** @type {DeletedTopic[]} */ ([...(await call(DELETED))].reverse()));
-  let filter = search.get('filter') ?? '';
+/** The part below the list of topics. */
+export function deletedTopics() {
+  const list = resource(async () => ({
+    version: app.overview.version,
+    topics: /** @type {DeletedTopic[]} */ ([...(await call(DELETED))].reverse()),
+  }));
   return {
-    title: 'Deleted topics',
-    section: '/deleted-topics',
-    interval: 5000,
-    refresh: list.refresh,
-    command: () => read(DELETED, 'dmq topic deleted'),
-    view() {
-      const { data, error } = list;
-      if (!data) return withoutData('Deleted topics', error);
-      const shown = data.filter(it => it.topic.topicName.toLowerCase().includes(filter.toLowerCase()));
-      return html`<section class="answer">
-          <h1>
-            ${data.length ? `${count(data.length, 'deleted topic')} can be restored.` : 'There is no deleted topic to restore.'}
-          </h1>
-          <p>
-            The brokers keep the records of a deleted topic for the time in <code>deletion.retention.ms</code>, by
-            default 24 h.
-          </p>
-        </section>
-        ${failure(error)}
-        ${
-          data.length
-            ? html`<section>
-                <div class="head">
-                  <h2>Newest first</h2>
-                  <input
-                    class="right"
-                    data-filter
-                    type="search"
-                    aria-label="Filter the deleted topics"
-                    placeholder="Filter by name"
-                    spellcheck="false"
-                    .value=${filter}
-                    @input=${(/** @type {any} */ event) => {
-                      filter = event.target.value;
-                      app.update();
-                    }}
-                  />
-                </div>
-                ${
-                  shown.length
-                    ? html`<table>
-                        <thead>
-                          <tr>
-                            <th>Topic</th>
-                            <th class="wide">Id</th>
-                            <th class="num wide">Partitions</th>
-                            <th class="num">Time left</th>
-                            <th><span class="hidden">Actions</span></th>
-                          </tr>
-                        </thead>
-                        <tbody>
-                          ${repeat(shown.slice(0, ROWS_MAX), it => it.topic.topicId, deletedRow)}
-                        </tbody>
-                      </table>`
-                    : html`<p class="dim">No deleted topic matches.</p>`
-                }
-                ${shown.length > ROWS_MAX ? html`<p class="faint">and ${exact(shown.length - ROWS_MAX)} more</p>` : nothing}
-              </section>`
-            : nothing
-        }`;
+    refresh: () => (list.data?.version === app.overview.version ? undefined : list.refresh()),
+    /** @param {string} filter */
+    view(filter) {
+      const shown = (list.data?.topics ?? []).filter(it =>
+        it.topic.topicName.toLowerCase().includes(filter.toLowerCase()),
+      );
+      if (list.error && !isRefused(list.error))
+        return html`<section>
+          <h2>Deleted topics</h2>
+          ${failure(list.error)}
+        </section>`;
+      if (!shown.length) return nothing;
+      return html`<section>
+        <h2>${count(shown.length, 'deleted topic')} can be restored</h2>
+        <table>
+          <thead>
+            <tr>
+              <th>Name</th>
+              <th class="wide">Id</th>
+              <th class="num wide">Partitions</th>
+              <th class="num">Time left</th>
+              <th><span class="hidden">Actions</span></th>
+            </tr>
+          </thead>
+          <tbody>
+            ${repeat(shown.slice(0, ROWS_MAX), it => it.topic.topicId, deletedRow)}
+          </tbody>
+        </table>
+        ${shown.length > ROWS_MAX ? html`<p class="faint">and ${exact(shown.length - ROWS_MAX)} older ones</p>` : nothing}
+      </section>`;
     },
   };
 }

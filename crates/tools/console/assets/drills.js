@@ -4,7 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call } from './api.js';
 import { app, change, openForm, read, resource } from './state.js';
 import { count, duration, exact, moment } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { failoverChart } from './failover.js';
 
 /**
@@ -217,7 +217,7 @@ export function drillsPage() {
                 </div>`
               : nothing
           }
-          <h1>${shown ? headline(shown) : 'Break the cluster, and see whether it keeps its guarantees.'}</h1>
+          ${heading(shown ? headline(shown) : 'Break the cluster, and see whether it keeps its guarantees.')}
           <p>
             ${
               shown

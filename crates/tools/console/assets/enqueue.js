@@ -4,7 +4,7 @@ import { html, nothing } from './view.js';
 import { ApiError, call, path, query } from './api.js';
 import { app, change } from './state.js';
 import { moment, shell } from './format.js';
-import { recordValue } from './actions.js';
+import { asJson } from './actions.js';
 
 /** @typedef {import('./state.js').Action} Action */
 /** @typedef {Record<string, string>} Values */
@@ -45,8 +45,7 @@ function checkInterval(name, text) {
  * @param {object} options
  */
 function withBody(text, options) {
-  const body = recordValue(text);
-  return `{"body":${typeof body === 'string' ? JSON.stringify(body) : body.json},${JSON.stringify(options).slice(1)}`;
+  return `{"body":${asJson(text)},${JSON.stringify(options).slice(1)}`;
 }
 
 /**

@@ -2,7 +2,7 @@
 /** Events in words. The console's server describes changes of the metadata; this adds elections and consumer groups. */
 import { call, path, query } from './api.js';
 import { app, resource } from './state.js';
-import { count, interleave, logText } from './format.js';
+import { count, interleave, logText, moment } from './format.js';
 import { elections, milliseconds } from './elections.js';
 
 /**
@@ -32,6 +32,9 @@ import { elections, milliseconds } from './elections.js';
 
 /** A drill stores its verdict after its last change, and within this time of its first. */
 const DRILL_MS_MAX = 3600e3;
+
+/** Rebalances of a group that follow each other within this time are one row. */
+const REBALANCE_GAP_MS = 120e3;
 
 /** @type {Record<string, string>} */ const SECTIONS = {
   topic: 'topics',
@@ -76,7 +79,7 @@ export const laggingGroups = () =>
         note: evidence.join('; '),
         state: 'warn',
         author: 'coordinator',
-        path: path`/groups/${it.subject}`,
+        path: path`/groups/${it.resource?.name ?? it.subject}`,
       };
     });
 
@@ -120,6 +123,27 @@ export function rebalanceEvent(line) {
       isRoutine: true,
     },
   ];
+}
+
+/** Joins the repeated rebalances of each group. @param {Event[]} events The newest is the first. @returns {Event[]} */
+export function mergeRebalances(events) {
+  /** @typedef {{event: Event, since: number, generations: number}} Series */
+  /** @type {Series[]} */ const all = [];
+  /** @type {Map<string, Series>} */ const oldest = new Map();
+  for (const event of events) {
+    let series = oldest.get(event.text);
+    if (!series || series.since - event.time > REBALANCE_GAP_MS) {
+      all.push((series = { event, since: 0, generations: 0 }));
+      oldest.set(event.text, series);
+    }
+    series.since = event.time;
+    series.generations++;
+  }
+  return all.map(({ event, since, generations }) =>
+    generations > 1
+      ? { ...event, text: `${event.text} ${generations} times`, note: `since ${moment(since)}; then ${event.note}` }
+      : event,
+  );
 }
 
 /**

@@ -6,7 +6,7 @@ import { mark } from './charts.js';
 import { time, utc, duration, exact } from './format.js';
 import { OUTDATED_MS } from './live.js';
 import { openPalette } from './palette.js';
-import { allPages, sections } from './sections.js';
+import { allPages, isListed, sections } from './sections.js';
 
 /** The form of the command at the bottom. @type {'curl' | 'dmq'} */
 let shownCommand = 'curl';
@@ -25,6 +25,10 @@ function badges() {
   return {
     '/topics': { note: total(overview.topics.total), state: overview.topics.offline ? 'bad' : '' },
     '/groups': { note: total(overview.groups.total), state: overview.groups.behind ? 'warn' : '' },
+    '/transactions': {
+      note: '',
+      state: overview.problems.some((/** @type {any} */ it) => it.kind === 'TRANSACTION_OPEN') ? 'warn' : '',
+    },
     '/brokers': {
       note: total(overview.brokers.length),
       state: overview.brokers.some((/** @type {any} */ it) => it.status !== 'ONLINE') ? 'bad' : '',
@@ -59,8 +63,8 @@ function link(path) {
         : path;
 }
 
-/** The links to all pages, and the user. */
-function navigation() {
+/** The links to the pages, and the user. @param {boolean} hasAll Whether to include those of unused features. */
+function navigation(hasAll) {
   const { session } = app;
   const byPath = badges();
   const item = (/** @type {{path: string, name: string}} */ { path, name }) =>
@@ -72,7 +76,10 @@ function navigation() {
         ></a
       >
     </li>`;
-  return html`${sections().map(
+  const listed = sections()
+    .map(it => ({ ...it, pages: it.pages.filter(({ path }) => hasAll || isListed(path) || byPath[path]?.state) }))
+    .filter(it => it.pages.length);
+  return html`${listed.map(
       ({ heading, pages }) =>
         html`<div class="section">
           ${heading ? html`<p aria-hidden="true">${heading}</p>` : nothing}
@@ -81,6 +88,7 @@ function navigation() {
           </ul>
         </div>`,
     )}
+    ${hasAll ? nothing : html`<button class="plain all" @click=${openMenu}>All pages…</button>`}
     <footer>
       ${session?.readOnly ? html`<p>This console is read-only.</p>` : nothing}
       <p>
@@ -92,10 +100,10 @@ function navigation() {
 
 const rail = () =>
   html`<nav class="rail" aria-label="Pages">
-    <a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>${navigation()}
+    <a class="home" href="/">${logo}${app.overview?.clusterId || 'DistributedMQ'}</a>${navigation(false)}
   </nav>`;
 
-/** Shows the navigation over the page, on screens that have no room for it. */
+/** Shows the links to all pages over the current one. */
 function openMenu() {
   const menu = document.body.appendChild(document.createElement('dialog'));
   menu.className = 'menu';
@@ -114,7 +122,7 @@ function openMenu() {
       <div class="buttons">
         <button @click=${openPalette}>Search or run a command</button><button class="right">Close</button>
       </div>
-      ${navigation()}
+      ${navigation(true)}
     </div>`,
     menu,
   );

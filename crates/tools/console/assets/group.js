@@ -4,18 +4,17 @@ import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
 import { app, atMostEvery, openForm, read, resource } from './state.js';
 import { capital, count, duration, exact, logText, moment, names, ranges, shell, utc } from './format.js';
-import { mark, timeline } from './charts.js';
+import { heading, mark, timeline } from './charts.js';
 import { deleteGroup, resetOffsets } from './actions.js';
 import { rebalanceEvent } from './events.js';
 import { BEHIND_MS, CURRENT_MS } from './groups.js';
+import { transactionPath } from './problems.js';
 import { choose, trend, TREND_STEP_MS } from './throughput.js';
 
 /** The drawing shows at least this time before now. */
 const SCALE_MS_MIN = 60000;
 const PARTITIONS_MAX = 200;
 const EVENTS_MAX = 20;
-/** Consumers send heartbeats more often than this. */
-const SILENT_MS = 30000;
 
 /** The name of a member without the random end of its id. @param {any} member */
 const nameOf = member => member.instanceId ?? (member.streams ? threadOf(member) : member.clientId);
@@ -67,7 +66,8 @@ export function forecast({ from, step, values }) {
   const last = known.at(-1);
   const first = known.find(it => last && it.time >= last.time - FORECAST_MS_MAX);
   if (!last || !first || last.lag <= BEHIND_MS || last.time - first.time < FORECAST_MS_MIN) return null;
-  const speed = (first.lag - last.lag) / (last.time - first.time);
+  // A lag cannot grow faster than time passes, but its first value can be older than its slot.
+  const speed = Math.max(-1, (first.lag - last.lag) / (last.time - first.time));
   if (speed > 0.01)
     return `At the speed of the last minutes, it catches up at ${moment(last.time + last.lag / speed)}.`;
   return speed < -0.01
@@ -122,15 +122,6 @@ function answer(group) {
   return end < 0 ? [`${text}.`, total] : [`${text.slice(0, end)}.`, `${capital(text.slice(end + 2))}. ${total}`];
 }
 
-/**
- * The first partition of the member that is furthest behind. The slowest one changes with each request.
- * @param {any} group
- */
-export function slowestOf({ offsets }) {
-  const slowest = [...offsets].sort((a, b) => (b.lagMs ?? 0) - (a.lagMs ?? 0))[0];
-  return offsets.find((/** @type {any} */ it) => it.memberId === slowest.memberId && it.lagMs > BEHIND_MS) ?? slowest;
-}
-
 /** Brokers put a slash before the address, like Kafka. @param {any} member */
 const hostOf = member => member.clientHost.replace(/^\//, '');
 
@@ -150,63 +141,31 @@ function connectionOf(group, member, clients) {
 }
 
 /**
- * The member whose offset in the slowest partition has not changed for a long time.
+ * Facts about the group, each with its state. Only the broker names a cause.
  * @param {any} group
- * @param {any[]} clients
- * @param {number} now
- */
-export function stuckMember(group, clients, now) {
-  const place = slowestOf(group);
-  const member = group.members.find((/** @type {any} */ it) => it.memberId === place?.memberId);
-  if (
-    !member ||
-    group.state !== 'Stable' ||
-    !(place.lagMs > BEHIND_MS && now - (place.unchangedSince ?? place.committedAt) > BEHIND_MS)
-  )
-    return null;
-  const lastRequestAt = connectionOf(group, member, clients)?.lastRequestAt;
-  return { member, name: nameOf(member), place, lastRequestAt, isSilent: now - lastRequestAt > SILENT_MS };
-}
-/** @typedef {ReturnType<typeof stuckMember>} Stuck */
-
-/**
- * Facts about the group, each with its state.
- * @param {any} group
- * @param {Stuck} stuck
  * @returns {['ok' | 'warn', string, unknown][]}
  */
-function checks(group, stuck) {
-  const place = slowestOf(group);
+function checks(group) {
+  const { record, transactionalId, notes = [] } = group.explanation ?? {};
   const some = (/** @type {any[]} */ all) => `${names(all.map(it => `${it.topic}:${it.partition}`))}.`;
   const free = group.offsets.filter((/** @type {any} */ it) => !it.memberId);
   const unknown = group.offsets.filter((/** @type {any} */ it) => it.logEndOffset == null);
   /** @type {['ok' | 'warn', string, unknown][]} */ const facts = [];
-  if (place?.committedAt && place.lagMs > BEHIND_MS) {
-    const record =
-      path`/topics/${place.topic}` +
-      query({ partition: place.partition, offset: Math.max(place.offset, place.logStartOffset ?? 0) });
+  if (record) {
+    const { topic, partition, offset } = record;
+    const link = path`/topics/${topic}` + query({ partition, offset });
     facts.push([
       'warn',
-      `${stuck ? `${stuck.name} is stuck` : 'The group is'} at offset ${exact(place.offset)} of ${place.topic}:${place.partition}`,
-      html`${place.unchangedSince < place.committedAt ? `All commits since ${moment(place.unchangedSince)} had this offset. ` : ''}The
-        last commit was at ${moment(place.committedAt)}. <a class="link" href=${record}>View the next record</a>`,
+      `The group does not pass offset ${exact(offset)} of ${topic}:${partition}`,
+      html`<a class="link" href=${link}>View the record</a>`,
     ]);
   }
-  if (stuck?.lastRequestAt) {
-    facts.push(
-      stuck.isSilent
-        ? [
-            'warn',
-            `${stuck.name} has sent no request since ${moment(stuck.lastRequestAt)}`,
-            'Its process is paused, or it cannot reach the brokers.',
-          ]
-        : [
-            'ok',
-            `${stuck.name} still sends requests`,
-            'Its host and its network work, so its code probably hangs or does not commit.',
-          ],
-    );
-  }
+  if (transactionalId)
+    facts.push([
+      'warn',
+      `The transaction ${transactionalId} is open`,
+      html`<a class="link" href=${transactionPath(transactionalId)}>View the transaction</a>`,
+    ]);
   // REST workers do not join their group.
   if (group.workers?.count && !group.members.length)
     facts.push([
@@ -227,53 +186,39 @@ function checks(group, stuck) {
     facts.push(['warn', `No member reads ${count(free.length, 'partition')}`, some(free)]);
   if (unknown.length)
     facts.push(['warn', `The end of ${count(unknown.length, 'partition')} is unknown`, some(unknown)]);
-  else if (place) facts.push(['ok', 'All its partitions are available', 'Their leaders respond.']);
+  else if (group.offsets.length) facts.push(['ok', 'All its partitions are available', 'Their leaders respond.']);
+  for (const note of notes) facts.push(['ok', note, '']);
   return facts;
 }
 
-/** @param {any} group @param {Stuck} stuck @param {string | null} outlook */
-function nextSteps({ groupId, explanation }, stuck, outlook) {
-  const commands = (explanation?.next ?? []).filter(
-    (/** @type {string} */ it) => it !== `dmq group describe ${shell(groupId)}`,
-  );
-  if (!stuck && !outlook && !commands.length) return nothing;
-  // A member that sends no requests is not stuck because of the record.
+/** @param {any} group @param {string | null} outlook */
+function nextSteps({ groupId, explanation }, outlook) {
+  const { next = [], record } = explanation ?? {};
+  const commands = next.filter((/** @type {string} */ it) => it !== `dmq group describe ${shell(groupId)}`);
+  if (!record && !outlook && !commands.length) return nothing;
   const skip =
-    stuck &&
-    !stuck.isSilent &&
+    record &&
     resetOffsets(groupId, {
-      to: 'shift',
-      value: '1',
-      topic: stuck.place.topic,
-      partition: String(stuck.place.partition),
+      to: 'offset',
+      value: String(record.offset + 1),
+      topic: record.topic,
+      partition: String(record.partition),
     });
   return html`<h2>What happens next</h2>
-    <p>
-      ${outlook}
-      ${
-        !stuck
-          ? ''
-          : stuck.isSilent
-            ? `The coordinator removes ${stuck.name} when its session times out, and assigns its partitions again.`
-            : `If ${stuck.name} does not poll within its max.poll.interval.ms, ` +
-              `it leaves the group. The next owner of its partitions begins with the same record.`
-      }
-    </p>
+    <p>${outlook}</p>
     ${commands.map((/** @type {string} */ command) => html`<pre class="command">${command}</pre>`)}
     ${
       skip
         ? html`<p class="buttons">
             <button @click=${() => openForm(skip)}>Skip this record…</button
-            ><span class="faint note"
-              >Only if the record is the cause: the group never reads it. Stop all members first.</span
-            >
+            ><span class="faint note">The group then never reads it. Stop all members first.</span>
           </p>`
         : nothing
     }`;
 }
 
-/** @param {any} group @param {any[]} clients @param {Stuck} stuck */
-const memberTable = (group, clients, stuck) =>
+/** @param {any} group @param {any[]} clients */
+const memberTable = (group, clients) =>
   html`<section>
     <table>
       <thead>
@@ -288,9 +233,7 @@ const memberTable = (group, clients, stuck) =>
         ${group.members.slice(0, PARTITIONS_MAX).map(
           (/** @type {any} */ member) =>
             html`<tr title=${member.memberId}>
-              <td class="cut">
-                <span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span>
-              </td>
+              <td class="cut">${nameOf(member)}</td>
               <td class="dim">${hostOf(member)}</td>
               <td class="cut dim wide">${connectionOf(group, member, clients)?.client.software ?? '–'}</td>
               <td class="cut dim">
@@ -312,12 +255,8 @@ const taskNames = tasks =>
     )
     .join(', ') || '–';
 
-/**
- * The members of a streams group. Those of one process are next to each other.
- * @param {any} group
- * @param {Stuck} stuck
- */
-function taskTable(group, stuck) {
+/** The members of a streams group. Those of one process are next to each other. @param {any} group */
+function taskTable(group) {
   const members = [...group.members].sort(
     (a, b) => a.streams.processId.localeCompare(b.streams.processId) || a.clientId.localeCompare(b.clientId),
   );
@@ -336,9 +275,7 @@ function taskTable(group, stuck) {
         ${members.slice(0, PARTITIONS_MAX).map(
           member =>
             html`<tr title=${member.memberId}>
-              <td class="cut">
-                <span class="say">${nameOf(member)}${member === stuck?.member ? mark('warn') : nothing}</span>
-              </td>
+              <td class="cut">${nameOf(member)}</td>
               <td class="dim wide" title=${member.streams.processId}>${processOf(member)}</td>
               <td class="dim wide">${hostOf(member)}</td>
               <td class="cut dim">${taskNames(member.streams.activeTasks)}</td>
@@ -441,7 +378,6 @@ export function groupPage(name) {
           <p role="status">${error?.message ?? 'Loading…'}</p>
         </section>`;
       const clients = connections.data?.clients ?? [];
-      const stuck = stuckMember(group, clients, group.measuredAt);
       const age = (app.overview?.time ?? 0) - group.measuredAt;
       const [headline, evidence] = answer(group);
       return html`<section class="answer">
@@ -449,7 +385,7 @@ export function groupPage(name) {
             <button @click=${() => openForm(resetOffsets(name))}>Reset offsets…</button
             ><button @click=${() => openForm(deleteGroup(name))}>Delete…</button>
           </div>
-          <h1>${headline}</h1>
+          ${heading(headline)}
           <p>${evidence}</p>
           ${
             error || age > CURRENT_MS
@@ -465,7 +401,7 @@ export function groupPage(name) {
             <section>
               <h2>${group.explanation?.healthy === false ? 'Why' : 'State'}</h2>
               <ul class="why">
-                ${checks(group, stuck).map(
+                ${checks(group).map(
                   ([state, text, note]) =>
                     html`<li>
                       ${mark(state)}
@@ -473,9 +409,9 @@ export function groupPage(name) {
                     </li>`,
                 )}
               </ul>
-              ${nextSteps(group, stuck, history.data && forecast(history.data))}
+              ${nextSteps(group, history.data && forecast(history.data))}
             </section>
-            ${group.members[0]?.streams ? taskTable(group, stuck) : group.members.length ? memberTable(group, clients, stuck) : nothing}
+            ${group.members[0]?.streams ? taskTable(group) : group.members.length ? memberTable(group, clients) : nothing}
           </div>
           <div class="stack">${lagTable(group)}${lag()}</div>
         </div>

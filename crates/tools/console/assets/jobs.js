@@ -4,7 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
 import { app, change, openForm, read, resource } from './state.js';
 import { capital, count, duration, exact, moment, shell, utc } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { addJob, createQueue, createSchedule, deleteSchedule, intervalText } from './enqueue.js';
 import { failure, isRefused, withoutData } from './refusal.js';
 
@@ -327,7 +327,7 @@ export function queuePage(name, search) {
             ${data.dead ? html`<button @click=${() => openForm(redrive(name))}>Run dead jobs again…</button>` : nothing}
             <button @click=${() => openForm(pause(name, !data.paused))}>${data.paused ? 'Continue…' : 'Pause…'}</button>
           </div>
-          <h1>${headline}</h1>
+          ${heading(headline)}
           <p>
             ${evidence} ${exact(data.lastMinute.done)} done and ${exact(data.lastMinute.failed)} failed in the last
             minute. ${count(data.waitingWorkers, 'worker')} without a job.

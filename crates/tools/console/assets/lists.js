@@ -4,6 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call, query } from './api.js';
 import { app, read, resource, steady } from './state.js';
 import { count, exact } from './format.js';
+import { heading } from './charts.js';
 
 const ROWS = 100;
 /** The number of rows with a trend. Each one needs a request. */
@@ -80,6 +81,8 @@ export function keepTablesFitted() {
  * @property {(overview: any) => string} headline
  * @property {() => unknown} [buttons]
  * @property {() => unknown} empty
+ * @property {string | null} [filter] The first filter.
+ * @property {(filter: string) => unknown} [below] Follows the list.
  * @property {(overview: any) => unknown} [note] Follows the number of rows.
  * @property {(overview: any) => number} [internal] The number of rows that are shown only on request.
  * @property {(first: Row[]) => void} [loadDetails] Receives the first rows, after they are drawn.
@@ -87,7 +90,7 @@ export function keepTablesFitted() {
 
 /** @template Row @param {List<Row>} list @returns {import('./state.js').Page} */
 export function listPage(list) {
-  let filter = '';
+  let filter = list.filter ?? '';
   let sort = list.sort;
   let descending = sort !== 'name';
   let offset = 0;
@@ -154,7 +157,7 @@ export function listPage(list) {
       const total = rows.data?.total ?? 0;
       return html`<section class="answer">
           <div class="acts">${list.buttons?.() ?? nothing}</div>
-          <h1>${app.overview ? list.headline(app.overview) : list.title}</h1>
+          ${heading(app.overview ? list.headline(app.overview) : list.title)}
           <p>
             ${rows.data ? count(total, list.noun) : 'Loading…'}${filter ? ` with “${filter}”` : ''}${rows.data ? '. ' : ''}${
               rows.data && app.overview ? list.note?.(app.overview) : nothing
@@ -162,20 +165,11 @@ export function listPage(list) {
           </p>
         </section>
         <div class="filters">
-          <label class="filter"
-            ><span class="hidden">Filter by name</span
-            ><input
-              data-filter
-              type="search"
-              placeholder="Filter by name"
-              .value=${filter}
-              spellcheck="false"
-              @input=${(/** @type {Event} */ event) => {
-                filter = /** @type {HTMLInputElement} */ (event.target).value;
-                offset = 0;
-                change();
-              }} /></label
-          >${internalSwitch()}
+          ${filterInput(filter, text => {
+            filter = text;
+            offset = 0;
+            change();
+          })}${internalSwitch()}
         </div>
         ${rows.error ? html`<p class="t-bad" role="alert">${rows.error.message}</p>` : nothing}
         ${
@@ -218,7 +212,7 @@ export function listPage(list) {
                 </button>
               </p>`
             : nothing
-        }`;
+        }${list.below?.(filter)}`;
     },
   };
 }

@@ -4,7 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
 import { app, change, openForm, read, resource } from './state.js';
 import { count, exact, names, shell } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { filterInput } from './lists.js';
 import { failure, withCode, withoutData } from './refusal.js';
 
@@ -312,7 +312,7 @@ export function mirrorsPage(search) {
         it.mirror.toLowerCase().includes(filter.toLowerCase()),
       );
       return html`<section class="answer">
-          <h1>${headline(data)}</h1>
+          ${heading(headline(data))}
           <p>
             A mirror copies the topics and groups of another cluster, with their offsets. The copies are read-only until
             you promote them.

@@ -105,7 +105,7 @@ const LISTS = [
   source('deleted topics', async () =>
     filtering(
       'deleted topic',
-      '/deleted-topics',
+      '/topics',
       (await call('/api/v1/metadata/deleted-topics')).map((/** @type {any} */ it) => it.topic.topicName),
     ),
   ),

@@ -1,11 +1,11 @@
 // @ts-check
 /** The first page: the state of the cluster, its throughput, and the worst of everything. */
 import { html, nothing } from './view.js';
-import { call, path } from './api.js';
+import { call, path, query } from './api.js';
 import { app, read, resource } from './state.js';
 import { bytes, count, exact, latency, short } from './format.js';
-import { mark, replicas, spark } from './charts.js';
-import { firstClient, produceForm, startCommand, startView } from './start.js';
+import { heading, mark, replicas, spark } from './charts.js';
+import { firstClient, startCommand, startView } from './start.js';
 import { awaitsVerdict, eventSource, readHistory } from './events.js';
 import { isBehind, lagCell } from './groups.js';
 import { figure } from './topics.js';
@@ -163,7 +163,12 @@ const topics = (topics, rate) =>
 
 /** The replicas of all partitions by broker. */
 export function replicaMap() {
-  const map = resource(() => call('/api/v1/lists/replicas'));
+  let internal = false;
+  const map = resource(() => call(`/api/v1/lists/replicas${query({ internal })}`));
+  const toggle = () => {
+    internal = !internal;
+    map.refresh();
+  };
   return {
     /** The map changes only with the metadata. */
     isOutdated: () => Boolean(map.error) || map.data?.version !== app.overview?.version,
@@ -171,8 +176,15 @@ export function replicaMap() {
     view: () =>
       map.data && app.overview?.topics.partitions
         ? html`<section>
-            <div class="head">
-              <h2>Replicas of ${count(app.overview.topics.partitions, 'partition')}</h2>
+            <div class="head filters">
+              <h2>Replicas of ${count(map.data.brokers[0]?.[1].length ?? 0, 'partition')}</h2>
+              ${
+                app.overview.topics.internal
+                  ? html`<label class="dim note"
+                      ><input type="checkbox" .checked=${internal} @change=${toggle} /> Show internal topics</label
+                    >`
+                  : nothing
+              }
               <span class="right note legend"
                 ><i class="leads"></i>leader <i class="follows"></i>in sync <i class="lacks"></i>not in sync</span
               >
@@ -229,7 +241,7 @@ export function overviewPage() {
       if (isNew(overview)) return startView();
       const { answer } = overview;
       return html`<section class="answer">
-          <h1>${answer?.text ?? 'This page shows only the topics and groups that you may see.'}</h1>
+          ${heading(answer?.text ?? 'This page shows only the topics and groups that you may see.')}
           <p>${answer?.detail ?? ''}</p>
           ${problemList(overview.problems)}
         </section>
@@ -237,8 +249,7 @@ export function overviewPage() {
         <div class="cols three">
           ${nodes(overview, load)}${groups(overview.groups, lag)}${topics(overview.topics, rate)}
         </div>
-        ${map.view()}
-        <section>${produceForm('Produce a record')}</section>`;
+        ${map.view()}`;
     },
   };
 }

@@ -35,6 +35,7 @@ const ACTIONS = [
 /** @returns {Entry[]} */
 const commands = () => [
   ...allPages().map(page => ({ ...page, kind: 'page' })),
+  { name: 'Report', kind: 'page', path: '/report' },
   { name: 'Why is this allowed or refused?', kind: 'page', path: '/permissions?tab=why' },
   ...ACTIONS.map(([name, action]) => ({ name, kind: 'action', action })),
 ];

@@ -3,7 +3,7 @@
 import { html, nothing, repeat } from './view.js';
 import { app, openForm, read, resource } from './state.js';
 import { exact, shell } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { transferLeadership } from './actions.js';
 import { electionList, milliseconds } from './elections.js';
 import { awaitsVerdict, readHistory } from './events.js';
@@ -111,7 +111,7 @@ export function quorumPage(search) {
                 : nothing
             }
           </div>
-          <h1>${headline()}</h1>
+          ${heading(headline())}
           <p>${isNew ? `It is the controller in term ${leader.term}. ` : ''}${summary.detail}</p>
           ${problemList(overview.problems.filter((/** @type {any} */ it) => /CONTROLLER|METADATA_NODE/.test(it.kind)))}
         </section>

@@ -5,7 +5,8 @@ import { call, path, query } from './api.js';
 import { app, copy, openForm, read, resource } from './state.js';
 import { bytes, count, duration, exact, exactTime, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
-import { parseRecords, schemaName, schemaNote, shown } from './decoding.js';
+import { columnChoice, fieldsOf, searchedField } from './columns.js';
+import { colored, parseRecords, pretty, schemaName, schemaNote, shown, TEXT_MAX } from './decoding.js';
 import { histogram } from './histogram.js';
 import { produce } from './actions.js';
 import { readersOf } from './readers.js';
@@ -17,10 +18,6 @@ const ROWS = 100;
 const PARTITIONS_MAX = 24;
 /** A value in the table is shown up to this number of characters. */
 const SHOWN_CHARS = 400;
-/** Only the beginning of a longer text is shown, and JSON is not formatted. */
-const TEXT_MAX = 100000;
-/** Longer values have no colours. */
-const COLORED_MAX = 5000;
 /** With more groups, the page asks for the readers of a record only on request. */
 const GROUPS_ASKED_MAX = 10;
 
@@ -62,33 +59,6 @@ const headerLines = row =>
     })
     .join('\n');
 
-/** JSON with line breaks. Numbers keep their text, such as `12.50`. @param {string} text */
-export function pretty(text) {
-  if (text.length > TEXT_MAX || !/^\s*[[{]/.test(text)) return text;
-  let out = '';
-  let depth = 0;
-  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
-    if (token === '}' || token === ']') {
-      depth--;
-      out = /[[{]\s*$/.test(out) ? out.trimEnd() : `${out}\n${'  '.repeat(Math.max(0, depth))}`;
-    }
-    out += token;
-    if (token === '{' || token === '[') depth++;
-    if (token === '{' || token === '[' || token === ',') out += `\n${'  '.repeat(Math.max(0, depth))}`;
-    if (token === ':') out += ' ';
-  }
-  return out;
-}
-
-/** Emphasizes the strings in JSON. @param {string} text */
-export function colored(text) {
-  if (text.length > COLORED_MAX || !/^[[{]/.test(text)) return text;
-  const parts = text.split(/("(?:[^"\\]|\\.)*")/);
-  return parts.map((part, i) =>
-    i % 2 ? html`<span class=${parts[i + 1].startsWith(':') ? 'faint' : 'string'}>${part}</span>` : part,
-  );
-}
-
 /**
  * A client that has written records.
  * @param {{clientId: string, host: string, user: string, software?: string}} producer
@@ -125,6 +95,7 @@ export function records(topic, search) {
   let selected = search.has('offset') && partition !== '' ? `${partition}:${place}` : '';
   if (selected) from = 'offset';
   let partitions = 1;
+  const choice = columnChoice(search);
   let isRaw = search.has('raw');
   const format = () => (isRaw ? 'base64' : 'decoded');
   /** @type {EventSource | null} */ let source = null;
@@ -174,6 +145,8 @@ export function records(topic, search) {
     null;
   let key = '';
   let text = '';
+  /** The text of the last search. */
+  let searched = '';
   let hasEncodedKeys = false;
   const stop = () => {
     source?.close();
@@ -185,6 +158,7 @@ export function records(topic, search) {
   /** Searches for the key where producers write it, or in the given partitions. @param {number[]} [places] */
   const find = async places => {
     stop();
+    searched = text;
     // The partition of an encoded key depends on its bytes.
     hasEncodedKeys ||= rows.some(row => row.keySchema);
     rows = [];
@@ -439,6 +413,7 @@ export function records(topic, search) {
       <label class="dim" title="Do not decode records with their schemas"
         ><input type="checkbox" .checked=${isRaw} @change=${switchFormat} /> Raw bytes</label
       >
+      ${choice.button()}
       <button class="right" aria-pressed=${String(Boolean(source))} @click=${follow}>
         ${source ? 'Stop' : 'Follow new records'}
       </button>
@@ -451,7 +426,7 @@ export function records(topic, search) {
       () => [],
     );
     const stored = found?.offset === row.offset ? found : row;
-    openForm(produce(topic, shown(stored.key)?.text, shown(stored.value)?.text, headerLines(stored)));
+    openForm(produce(topic, shown(stored.key)?.text, shown(stored.value)?.text, headerLines(stored), true));
   };
   const detail = (/** @type {Row} */ row) => {
     const { key, value, text } = contentOf(row);
@@ -537,9 +512,13 @@ export function records(topic, search) {
     view() {
       const current = rows.find(row => idOf(row) === selected);
       const missing = found.data?.missing ?? [];
-      const hasSchemas = rows.some(row => row.keySchema ?? row.valueSchema);
+      const schemaOf = (/** @type {Row} */ row) => schemaName(row.valueSchema ?? row.keySchema);
+      const hasSchemas = new Set(rows.map(schemaOf)).size > 1;
+      const columns = choice.columns(running ? searchedField(searched, rows) : undefined);
+      // Phones have room for the fields or for the value.
+      const valueClass = columns.length ? 'wide' : '';
       const hasSizes = !rows.length || rows.some(row => row.value?.size !== undefined || !row.value?.text);
-      return html`${controls()}${status()}${histogram(running?.progress)}${
+      return html`${controls()}${choice.view(rows)}${status()}${histogram(running?.progress)}${
           found.error ? html`<p class="t-bad" role="alert">${found.error.message}</p>` : nothing
         }
         ${missing.length ? html`<p class="t-warn" role="status">Partitions without a response: ${missing.join(', ')}</p>` : nothing}
@@ -551,7 +530,8 @@ export function records(topic, search) {
                 <th class="num wide">Partition</th>
                 <th class="num wide">Offset</th>
                 <th class="wide">Key</th>
-                <th>Value</th>
+                ${columns.map(name => html`<th class="cut">${name}</th>`)}
+                <th class=${valueClass}>Value</th>
                 ${hasSchemas ? html`<th class="wide">Schema</th>` : nothing}${hasSizes ? html`<th class="num">Size</th>` : nothing}
               </tr>
             </thead>
@@ -559,7 +539,6 @@ export function records(topic, search) {
               ${repeat(rows, idOf, row => {
                 const key = shown(row.key, SHOWN_CHARS);
                 const value = shown(row.value, SHOWN_CHARS);
-                const schema = row.valueSchema ?? row.keySchema;
                 const error = row.valueSchema?.error ?? row.keySchema?.error;
                 return html`<tr class=${idOf(row) === selected ? 'sel' : ''} @click=${() => choose(row)}>
                   <td>
@@ -575,13 +554,14 @@ export function records(topic, search) {
                   <td class="num dim wide">${row.partition}</td>
                   <td class="num dim wide">${exact(row.offset)}</td>
                   <td class="cut wide"><code>${key?.text ?? ''}</code></td>
-                  <td class="cut">
+                  ${columns.map(name => html`<td class="cut"><code>${fieldsOf(row).get(name)?.slice(0, SHOWN_CHARS)}</code></td>`)}
+                  <td class=${`cut ${valueClass}`}>
                     ${error ? html`<span class="t-warn" title=${error}>Not decoded </span>` : nothing}<code
                       >${value?.text ?? 'null'}</code
                     >
                   </td>
                   ${
-                    hasSchemas ? html`<td class="cut dim wide">${schema ? schemaName(schema) : ''}</td>` : nothing
+                    hasSchemas ? html`<td class="cut dim wide">${schemaOf(row)}</td>` : nothing
                   }${hasSizes ? html`<td class="num dim">${sizeOf(value)}</td>` : nothing}
                 </tr>`;
               })}

@@ -4,9 +4,10 @@ import { html, nothing } from './view.js';
 import { ApiError, call, path, query } from './api.js';
 import { app, read, resource } from './state.js';
 import { bytes, count, duration, exact, latency, moment, parseMoment, short } from './format.js';
+import { heading } from './charts.js';
 import { elections, milliseconds } from './elections.js';
 import { electionEvent, readHistory } from './events.js';
-import { eventTable } from './timeline.js';
+import { eventTable, historyTabs } from './timeline.js';
 
 /** @typedef {import('./events.js').Entry} Entry */
 /** @typedef {{name: string, count: number, total: number, longest: number, last: number}} Outages */
@@ -270,7 +271,8 @@ export function reportPage(search) {
   };
   return {
     title: 'Report',
-    section: '/report',
+    section: '/timeline',
+    parent: '/timeline',
     refresh: () => report.refresh(),
     command: () =>
       read(
@@ -295,7 +297,7 @@ export function reportPage(search) {
                   </select>`
             } <button @click=${() => print()}>Print</button>
           </div>
-          <h1>${data ? headline(data) : 'Report'}</h1>
+          ${heading(data ? headline(data) : 'Report')}
           <p>
             ${
               data
@@ -308,7 +310,7 @@ export function reportPage(search) {
           </p>
           ${data ? html`<p>${comparison(data)}</p>` : nothing}
         </section>
-        ${periodForm}${data?.series?.recordsIn.length ? throughput(data.series) : nothing}
+        ${historyTabs('/report')}${periodForm}${data?.series?.recordsIn.length ? throughput(data.series) : nothing}
         ${
           data?.partitions.length
             ? table(

@@ -2,12 +2,11 @@
 /** The schema registry: its subjects, their versions, and the difference between two of them. */
 import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
-import { app, atMostEvery, copy, read, resource } from './state.js';
+import { app, atMostEvery, copy, openForm, read, resource } from './state.js';
 import { capital, count, exact, moment, shell, utc } from './format.js';
 import { mark } from './charts.js';
-import { subjectPath } from './decoding.js';
+import { colored, pretty, subjectPath } from './decoding.js';
 import { difference } from './difference.js';
-import { colored, pretty } from './records.js';
 import { failure, withoutData } from './refusal.js';
 
 const REGISTRY = '/api/v1/registry';
@@ -18,6 +17,7 @@ const OPTIONS_AROUND = 100;
 const LINES_MAX = 2000;
 const TEXT_MAX = 200_000;
 const TOPIC_SUBJECTS_MAX = 5;
+const TYPING_PAUSE_MS = 300;
 
 const FORMATS = /** @type {Record<string, string>} */ ({ AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' });
 const RULES = /** @type {Record<string, string>} */ ({
@@ -271,6 +271,60 @@ const pairs = rows =>
     </tbody>
   </table>`;
 
+/** @param {any} test The response of a compatibility check. @returns {Finding[]} */
+const findingsOf = test => test.report?.versions.flatMap((/** @type {any} */ it) => it.findings) ?? [];
+
+/** @param {Finding[]} findings */
+const findingList = findings =>
+  findings.length
+    ? html`<ul class="why">
+        ${findings.map(finding)}
+      </ul>`
+    : nothing;
+
+/**
+ * @param {string} subject
+ * @param {Version} base The version to edit. The new one keeps its references.
+ * @returns {import('./state.js').Action}
+ */
+function registerVersion(subject, base) {
+  const { schemaType = 'AVRO', references = [] } = base;
+  const post = (/** @type {string} */ url, /** @type {string} */ schema) =>
+    call(REGISTRY + url, { method: 'POST', body: { schema, schemaType, references } });
+  const versions = `/subjects/${segment(subject)}/versions`;
+  const options = references.map(it => ` --reference ${shell(`${it.name}=${it.subject}:${it.version}`)}`).join('');
+  let latest = '';
+  return {
+    title: `Register a version of ${subject}`,
+    fields: [{ name: 'schema', label: `${formatOf(base)} schema`, type: 'area', rows: 14, value: textOf(base) }],
+    button: 'Register',
+    command: () => ({
+      curl: '',
+      dmq: `dmq schema add --format ${schemaType.toLowerCase()}${options}${subject.startsWith('-') ? ' --' : ''} ${shell(subject)} FILE`,
+    }),
+    async preview({ schema }) {
+      latest = schema;
+      if (schema === textOf(base))
+        return html`<p class="dim">Edit version ${base.version}. Each change is checked.</p>`;
+      await new Promise(resolve => setTimeout(resolve, TYPING_PAUSE_MS));
+      if (schema !== latest) return nothing;
+      const test = await post(`/compatibility${versions}?verbose=true`, schema);
+      const findings = findingsOf(test);
+      return html`<p class=${test.is_compatible ? '' : 't-bad'} role="status">
+          This schema is
+          ${test.is_compatible ? '' : 'not '}compatible${test.report ? ` at the level ${test.report.level}` : ''}.
+          ${findings.length ? '' : test.messages?.[0]}
+        </p>
+        ${findingList(findings)}`;
+    },
+    async submit({ schema }) {
+      const { id } = await post(versions, schema);
+      app.go(subjectPath(subject));
+      return `${subject} has the schema with the id ${id}.`;
+    },
+  };
+}
+
 /** @param {string} subject @param {URLSearchParams} search @returns {import('./state.js').Page} */
 function subjectPage(subject, search) {
   /** 0 means the latest version, and no comparison. */
@@ -325,8 +379,6 @@ function subjectPage(subject, search) {
       )}
     </select>`;
   };
-  /** @param {any} test @returns {Finding[]} */
-  const findingsOf = test => test.report?.versions.flatMap((/** @type {any} */ it) => it.findings) ?? [];
   const answer = () => {
     const { comparison } = content.data ?? {};
     const total = numbers.data?.live.size ?? 0;
@@ -360,14 +412,8 @@ function subjectPage(subject, search) {
       return html`<div class="panel lines"><pre>${colored(text.slice(0, TEXT_MAX))}</pre></div>
         ${text.length > TEXT_MAX ? html`<p class="faint">and ${exact(text.length - TEXT_MAX)} more characters</p>` : nothing}`;
     const { older, test, lines } = comparison;
-    const findings = findingsOf(test);
-    return html`${older.deleted ? html`<p class="dim">Compatibility checks ignore deleted versions.</p>` : failure(test.error)}${
-      findings.length
-        ? html`<ul class="why">
-            ${findings.map(finding)}
-          </ul>`
-        : nothing
-    }${lineList(lines)}`;
+    return html`${older.deleted ? html`<p class="dim">Compatibility checks ignore deleted versions.</p>` : failure(test.error)}
+    ${findingList(findingsOf(test))}${lineList(lines)}`;
   };
   const panel = (/** @type {Version} */ it) => {
     const { compatibilityLevel, compatibilityPolicy, compatibilityGroup, mode } = settings.data ?? {};
@@ -443,7 +489,11 @@ function subjectPage(subject, search) {
     view() {
       if (!numbers.data) return withoutData(subject, numbers.error);
       const [headline, note] = answer();
+      const current = content.data?.current;
       return html`<section class="answer">
+          <div class="acts">
+            ${current ? html`<button @click=${() => openForm(registerVersion(subject, current))}>New version…</button>` : nothing}
+          </div>
           <h1>${headline}</h1>
           <p>${note}</p>
         </section>

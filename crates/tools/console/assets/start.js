@@ -38,8 +38,7 @@ async function submit(event) {
   app.update();
 }
 
-/** A form that writes a record. It is also on the overview. @param {string} button */
-export const produceForm = button => {
+const produceForm = () => {
   const set = (/** @type {'topic' | 'key' | 'value'} */ name) => (/** @type {Event} */ event) => {
     record[name] = /** @type {HTMLInputElement} */ (event.target).value;
     app.update();
@@ -56,7 +55,7 @@ export const produceForm = button => {
     /></label>`;
   return html`<form class="panel write" @submit=${submit}>
       ${field('topic')}${field('key')}${field('value')}
-      <button class="main" ?disabled=${isRunning || Boolean(app.session?.readOnly)}>${button}</button>
+      <button class="main" ?disabled=${isRunning || Boolean(app.session?.readOnly)}>Produce</button>
     </form>
     ${error ? html`<p class="t-bad" role="alert">${error}</p>` : nothing}`;
 };
@@ -90,7 +89,7 @@ export function startView() {
           <div>
             <h2>Produce a record</h2>
             <p>The topic is created automatically.</p>
-            ${produceForm('Produce')}
+            ${produceForm()}
           </div>
         </section>
         <section class="step">

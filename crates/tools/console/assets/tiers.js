@@ -4,7 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
 import { change, openForm, read, resource } from './state.js';
 import { bytes, count, duration, exact, names, shell } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { filterInput } from './lists.js';
 import { failure, withCode, withoutData } from './refusal.js';
 
@@ -126,7 +126,7 @@ export function tiersPage(search) {
       if (!data) return withoutData('Tiers', list.error);
       return html`<section class="answer">
           <div class="acts"><button @click=${() => openForm(tierTopic())}>Tier a topic…</button></div>
-          <h1>${headline(data, filter)}</h1>
+          ${heading(headline(data, filter))}
           <p>
             ${
               data.total

@@ -6,8 +6,8 @@ import { app, atMostEvery, openForm, read, resource } from './state.js';
 import { restoreSettings } from './settings.js';
 import { failure } from './refusal.js';
 import { exact, moment, parseMoment, utc } from './format.js';
-import { mark } from './charts.js';
-import { awaitsVerdict, eventSource, laggingGroups, readHistory, rebalanceEvent } from './events.js';
+import { heading, mark } from './charts.js';
+import { awaitsVerdict, eventSource, laggingGroups, mergeRebalances, readHistory, rebalanceEvent } from './events.js';
 import { HOUR_MS, throughputChart } from './throughput.js';
 
 /** @typedef {import('./events.js').Event} Event */
@@ -141,6 +141,14 @@ export const momentForm = (path = '/timeline') =>
     ><button>Show</button>
   </form>`;
 
+/** @param {string} current The path of the page. */
+export const historyTabs = current =>
+  html`<nav class="tabs" aria-label="Parts of the history">
+    ${Object.entries({ '/timeline': 'Events', '/report': 'Report' }).map(
+      ([path, name]) => html`<a href=${path} aria-current=${path === current ? 'page' : nothing}>${name}</a>`,
+    )}
+  </nav>`;
+
 /** The last event that matters, in a sentence. A drill matters only if it has failed. @param {Event[]} events */
 function headline(events) {
   const event = events.find(it => !it.isRoutine && (!it.workload || it.state !== 'ok'));
@@ -160,7 +168,7 @@ export function timelinePage(search) {
   const changes = resource(async () => ({ version: app.overview?.version, ...(await readHistory(parameters)) }));
   const source = eventSource();
   const chart = throughputChart(HOUR_MS);
-  const groups = resource(rebalances);
+  const groups = resource(async () => mergeRebalances(await rebalances()));
   const refreshGroups = atMostEvery(LOGS_INTERVAL_MS, groups.refresh);
   return {
     title: 'Timeline',
@@ -192,10 +200,10 @@ export function timelinePage(search) {
       };
       return html`<section class="answer">
           <div class="acts">${momentForm()}</div>
-          <h1>${headline(events)}</h1>
+          ${heading(headline(events))}
           <p>Select a time in the list or in the chart to see the cluster at that moment.</p>
         </section>
-        ${chart.view(events)}${failure(error)}
+        ${historyTabs('/timeline')}${chart.view(events)}${failure(error)}
         <div class=${selected ? 'with-panel' : ''}>
           <section>
             <div class="head">

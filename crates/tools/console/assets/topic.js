@@ -4,7 +4,7 @@ import { html, nothing } from './view.js';
 import { call, path, query } from './api.js';
 import { openForm, read, resource } from './state.js';
 import { bytes, count, duration, exact, short, shell, time, utc } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { addPartitions, deleteTopic, produce } from './actions.js';
 import { eventTable } from './timeline.js';
 import { readHistory } from './events.js';
@@ -244,7 +244,7 @@ export function topicPage(name, search) {
       const { offline, lacking } = defects(data.partitions);
       return html`<section class="answer">
           <div class="acts"><button @click=${() => openForm(produce(name))}>Produce a record…</button></div>
-          <h1>${headline()}</h1>
+          ${heading(headline())}
           <p>
             ${row.data?.recordsIn ? `${count(data.partitions.length, 'partition')}, replication` : 'Replication'} factor
             ${data.replicationFactor}${

@@ -6,6 +6,7 @@ import { app, atMostEvery, openForm, resource } from './state.js';
 import { bytes, count, duration, exact, short } from './format.js';
 import { mark, spark } from './charts.js';
 import { createTopic } from './actions.js';
+import { deletedTopics } from './deleted.js';
 import { lagCell } from './groups.js';
 import { listPage } from './lists.js';
 import { partialNote, trends } from './throughput.js';
@@ -61,7 +62,9 @@ const groupLinks = ({ groups, groupCount }) =>
         html`${i ? ', ' : ''}<a href=${path`/groups/${groupId}`}>${groupId}</a>`,
     )}${groupCount > GROUPS_MAX ? ` and ${exact(groupCount - GROUPS_MAX)} more` : ''}`;
 
-export function topicsPage() {
+/** @param {URLSearchParams} [search] */
+export function topicsPage(search) {
+  const deleted = deletedTopics();
   /** @type {any[]} */ let first = [];
   const rate = trends('topic', () => first.map(it => it.topicName));
   const defaults = resource(readDefaults);
@@ -122,8 +125,12 @@ export function topicsPage() {
       first = rows;
       rate.refresh();
       // Without an answer, the user may not see the cluster.
-      if (app.overview?.answer) refreshDefaults();
+      if (!app.overview?.answer) return;
+      refreshDefaults();
+      deleted.refresh();
     },
+    filter: search?.get('filter'),
+    below: deleted.view,
     key: topic => topic.topicName,
     row,
     buttons: () => html`<button @click=${() => openForm(createTopic())}>Create a topic…</button>`,

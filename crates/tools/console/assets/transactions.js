@@ -4,7 +4,7 @@ import { html, nothing, repeat } from './view.js';
 import { call, path, query } from './api.js';
 import { app, atMostEvery, change, openForm, read, resource, steady } from './state.js';
 import { count, duration, exact, moment, names, ranges, shell, utc } from './format.js';
-import { mark } from './charts.js';
+import { heading, mark } from './charts.js';
 import { filterInput } from './lists.js';
 import { readersOf } from './readers.js';
 import { failure, withoutData } from './refusal.js';
@@ -166,7 +166,7 @@ export function transactionsPage(search) {
       const user = app.session?.user;
       if (!data) return withoutData('Transactions', list.error);
       return html`<section class="answer">
-          <h1>${headline(data, filter)}</h1>
+          ${heading(headline(data, filter))}
           <p>
             Consumers with <code>read_committed</code> wait at the first record of an open transaction until it commits,
             aborts or times out.

@@ -44,7 +44,7 @@ const FILES: &[(&str, &str)] = embed![
     "format.js" "frame.js" "group.js" "groups.js" "jobs.js" "keys.js" "lists.js" "live.js" "login.js"
     "logs.js" "overview.js" "palette.js" "past.js" "problems.js" "quorum.js" "readers.js" "records.js"
     "report.js" "search.js" "histogram.js" "start.js" "state.js" "throughput.js" "timeline.js" "topic.js" "topics.js"
-    "settings.js" "deleted.js"
+    "settings.js" "deleted.js" "columns.js" "delays.js"
     "view.js" "enqueue.js" "decoding.js" "difference.js" "schemas.js"
     "mirrors.js" "moves.js" "tiers.js" "transactions.js" "refusal.js" "sections.js"
     "audit.js" "grants.js" "names.js" "permissions.js" "quotas.js" "users.js"

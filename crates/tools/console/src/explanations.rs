@@ -1,7 +1,7 @@
 //! `?explain` for the cluster, a topic or a broker.
 //!
-//! The rules need the responses of all processes, which only the console has. It forwards the
-//! request first, so the cluster checks the login and the permission as usual.
+//! The console forwards the request first, so the cluster checks the login and the permission as
+//! usual. It then adds the part of the diagnosis that concerns the resource.
 
 use std::mem;
 
@@ -14,7 +14,6 @@ use axum::{
 use explain::Explanation;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_api::{BrokerInfo, ErrorCode, Problem, TopicInfo, route::Route, routes};
-use runtime::clock;
 use serde::de::DeserializeOwned;
 
 use crate::{
@@ -97,18 +96,17 @@ async fn explain_body(
     body: Body,
     memory: &ReadMemory,
 ) -> Result<(Explanation, Body), Problem> {
-    let Observed { image, findings, readiness, .. } = observed;
-    match (subject, &findings.answer) {
+    let Observed { image, diagnosis, .. } = observed;
+    match (subject, diagnosis) {
         (Subject::Topic, _) => {
             let (topic, body) = parse::<TopicInfo>(body, memory).await?;
-            Ok((Explanation::of_topic(image, &topic), body))
+            let problems = diagnosis.as_ref().map_or(&[][..], |it| &it.problems);
+            Ok((Explanation::of_topic(image, &topic, problems), body))
         }
-        (Subject::Cluster, Some(answer)) => {
-            Ok((Explanation::of_cluster(image, answer, &findings.problems), body))
-        }
-        (Subject::Broker, Some(_)) => {
+        (Subject::Cluster, Some(diagnosis)) => Ok((Explanation::of_cluster(diagnosis), body)),
+        (Subject::Broker, Some(diagnosis)) => {
             let (broker, body) = parse::<BrokerInfo>(body, memory).await?;
-            Ok((Explanation::of_broker(image, &broker, readiness, &findings.stops, clock::unix_ms()), body))
+            Ok((Explanation::of_broker(image, &broker, diagnosis), body))
         }
         (Subject::Cluster | Subject::Broker, None) => {
             let detail = format!("`{PARAMETER}` requires the permission Describe on the cluster");

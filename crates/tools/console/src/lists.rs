@@ -10,7 +10,7 @@ use axum::{
 };
 use common::BrokerId;
 use http_api::TopicInfo;
-use http_server::{NoQueryParams, ProblemResponse, QueryParams};
+use http_server::{ProblemResponse, QueryParams};
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -52,6 +52,16 @@ pub(crate) struct ListQuery {
     #[serde(default)]
     offset: usize,
     limit: Option<usize>,
+    /// Whether to include internal topics.
+    #[serde(default)]
+    internal: bool,
+}
+
+/// Query parameters of the replica diagram.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ReplicasQuery {
     /// Whether to include internal topics.
     #[serde(default)]
     internal: bool,
@@ -134,11 +144,11 @@ pub(crate) async fn groups(
 /// `GET /api/v1/lists/replicas`
 pub(crate) async fn replicas(
     State(console): State<Arc<Console>>,
-    _: NoQueryParams,
+    QueryParams(query): QueryParams<ReplicasQuery>,
     Caller { login, .. }: Caller,
 ) -> Result<Response, ProblemResponse> {
     let observed = console.observers.of(&login)?.recent_with_metadata().await?;
-    Ok(Json(replica_map(&observed)).into_response())
+    Ok(Json(replica_map(&observed, query.internal)).into_response())
 }
 
 /// `GET /api/v1/find`: finds topics, groups and brokers whose name contains the search text.
@@ -222,7 +232,8 @@ fn widths(topics: &[&TopicInfo]) -> Vec<(String, usize)> {
     let mut widths: Vec<(String, usize)> = Vec::new();
     for topic in topics {
         let partitions = topic.partitions.len();
-        let name = if partitions * NAMES_MAX > total { topic.topic_name.to_string() } else { String::new() };
+        let has_room = topics.len() <= NAMES_MAX || partitions * NAMES_MAX > total;
+        let name = if has_room { topic.topic_name.to_string() } else { String::new() };
         match widths.last_mut() {
             Some((last, width)) if last.is_empty() && name.is_empty() => *width += partitions,
             _ => widths.push((name, partitions)),
@@ -231,9 +242,10 @@ fn widths(topics: &[&TopicInfo]) -> Vec<(String, usize)> {
     widths
 }
 
-fn replica_map(observed: &Observed) -> ReplicaMap {
+fn replica_map(observed: &Observed, has_internal: bool) -> ReplicaMap {
     let image = &observed.image;
     let mut topics: Vec<&TopicInfo> = image.topics.iter().collect();
+    topics.retain(|topic| has_internal || !topic.topic_name.is_internal());
     topics.sort_by_key(|topic| topic.topic_name.is_internal());
     let state = |broker: BrokerId| {
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);

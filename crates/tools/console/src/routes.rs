@@ -86,7 +86,8 @@ pub(crate) static PARTITIONS: Route =
 
 /// The state of each replica
 pub(crate) static REPLICAS: Route =
-    Route::get("/api/v1/lists/replicas", Right::Contents(Items::Listed(Topic)), Cost::LISTING, Audit::Read);
+    Route::get("/api/v1/lists/replicas", Right::Contents(Items::Listed(Topic)), Cost::LISTING, Audit::Read)
+        .params(&[Param::of::<lists::ReplicasQuery>()]);
 
 /// Topics, groups and brokers by name
 pub(crate) static FIND: Route =

@@ -48,7 +48,6 @@ const PAGES: &[&str] = &[
     "quotas",
     "audit",
     "timeline",
-    "deleted-topics",
     "report",
     "logs",
     "drills",

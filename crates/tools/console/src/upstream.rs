@@ -14,10 +14,9 @@ use common::{
     BrokerStatus,
     pool::{Charge, Owner},
 };
-use futures_util::future::BoxFuture;
 use http_api::{BrokerInfo, ErrorCode, Problem, headers, routes};
 use http_server::ProblemResponse;
-use metadata_client::{ForwardClient, ForwardRequest, HttpError, HttpResponse, survey::SurveyClient};
+use metadata_client::{ForwardClient, ForwardRequest, HttpError, HttpResponse};
 use runtime::clock;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -283,20 +282,8 @@ impl Upstream {
         result.unwrap_or_else(|_| Err(HttpError::Timeout { url, timeout_ms: clock::as_ms(limit) }))
     }
 
-    pub(crate) fn as_user<'a>(&'a self, login: &'a Login) -> impl SurveyClient {
-        UserSurvey(self, login)
-    }
-
     fn with_known<T>(&self, use_known: impl FnOnce(&mut KnownProcesses) -> T) -> T {
         use_known(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
-
-struct UserSurvey<'a>(&'a Upstream, &'a Login);
-
-impl SurveyClient for UserSurvey<'_> {
-    fn get<'a>(&'a self, base_url: &'a str, path: &'a str) -> BoxFuture<'a, Result<HttpResponse, HttpError>> {
-        Box::pin(self.0.fetch(self.1, base_url, path))
     }
 }
 

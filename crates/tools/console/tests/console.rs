@@ -314,7 +314,8 @@ async fn the_overview_of_a_cluster_without_a_controller_names_the_problem() {
     let console = Fixture::start(false, false).await;
     let response = console.get("/api/v1/overview").await;
     let overview: Value = response.json().unwrap();
-    assert_eq!(overview["problems"][0]["kind"], "NO_CONTROLLER", "{overview}");
+    assert_eq!(overview["problems"][0]["kind"], "METADATA_NODE_MISSING", "{overview}");
+    assert_eq!(overview["problems"][1]["kind"], "NO_CONTROLLER", "{overview}");
     assert_eq!(overview["answer"]["severity"], "ERROR");
     assert!(overview["nodes"][0]["error"].as_str().unwrap().contains("nothing at /api/v1/raft/status"));
 }

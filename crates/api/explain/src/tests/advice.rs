@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use http_api::{Check, queues::QueueInfo};
+use http_api::queues::QueueInfo;
 
 use super::{
     internal_topics::single_replica,
@@ -13,14 +13,16 @@ use super::{
 };
 
 /// The beginnings of all commands that lose no records, offsets, jobs or votes.
-const HARMLESS: [&str; 22] = [
+const HARMLESS: [&str; 24] = [
     "curl -s ",
     "dmq broker --id ",
     "dmq broker describe ",
+    "dmq broker disks",
     "dmq broker drain ",
     "dmq broker list",
     "dmq cert node ",
     "dmq cluster status",
+    "dmq cluster clients",
     "dmq consume ",
     "dmq group describe ",
     "dmq group list",
@@ -84,7 +86,7 @@ const BROKERS: [fn(&mut TestCluster); 6] = [
         cluster.brokers[2]["replicaPartitions"] = 0.into();
     },
     |cluster| cluster.brokers[2]["status"] = "DRAINING".into(),
-    |cluster| drop(cluster.readiness.insert(BrokerId(103), Err("refused".to_owned()))),
+    |cluster| drop(cluster.reports.insert(BrokerId(103), Err("refused".to_owned()))),
     |cluster| {
         let names = [
             "clock",
@@ -93,15 +95,14 @@ const BROKERS: [fn(&mut TestCluster); 6] = [
             "tier",
             "unsure",
             "disk",
+            "disk-forecast",
             "data-directory",
             "certificates",
             "x",
         ];
         let check =
             |name: &str| Check { name: name.to_owned(), ok: true, detail: String::new(), degraded: true };
-        cluster
-            .readiness
-            .insert(BrokerId(101), Ok(Readiness { ready: true, checks: names.map(check).into() }));
+        cluster.report(101).checks = names.map(check).into();
     },
 ];
 
@@ -124,7 +125,11 @@ fn advice_about_the_cluster_is_destructive_only_with_proof() {
                 let configs = json!({"min.insync.replicas": "3"});
                 let jobs = topic("__jobs", json!({}), &[single_replica()]);
                 cluster.topics = vec![topic("orders", configs, &[partition(0, leader, isr)]), jobs];
-                cluster.groups = ObservedGroups { others: 1, error: Some("?".into()), ..Default::default() };
+                cluster.report(101).groups = GroupReport {
+                    others: vec![http_api::diagnosis::Resource::topic("a")],
+                    error: Some("?".into()),
+                    ..Default::default()
+                };
                 change_quorum(&mut cluster);
                 change_brokers(&mut cluster);
                 for problem in cluster.problems() {
@@ -137,7 +142,7 @@ fn advice_about_the_cluster_is_destructive_only_with_proof() {
             }
         }
     }
-    assert_eq!(kinds.len(), 19, "each kind of problem needs a situation: {kinds:?}");
+    assert_eq!(kinds.len(), 21, "each kind of problem with such advice needs a situation: {kinds:?}");
     assert_eq!(destructive.len(), 3, "{destructive:?}");
 }
 
@@ -156,10 +161,10 @@ fn advice_about_groups_and_queues_is_never_destructive() {
         changes.map(|change| {
             let mut group = group.clone();
             change(&mut group);
-            groups::explain(&group, NOW_MS)
+            explain_group(&group)
         })
     });
-    let groups = groups.chain(unready_groups().map(|group| groups::explain(&group, NOW_MS)));
+    let groups = groups.chain(unready_groups().map(|group| explain_group(&group)));
     let queues = [(0, 0, 0), (1, 0, 0), (1, 5, 0), (1, 0, 5)]
         .map(|(busy, done, failed)| slow_queue(busy, done, failed));
     let paused = QueueInfo { paused: true, ..slow_queue(0, 0, 0) };

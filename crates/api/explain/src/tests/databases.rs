@@ -32,9 +32,12 @@ fn a_waiting_node_is_named_and_the_others_must_not_stop() {
 fn there_is_no_controller_if_all_nodes_wait() {
     for is_at_start in [false, true] {
         let cluster = with_waiting_nodes(3, is_at_start);
-        let texts = cluster.texts();
-        assert_eq!(texts[0], "there is no controller: 0 of 3 metadata nodes can vote, and 2 are needed");
-        assert_eq!(texts[1..], [1, 2, 3].map(|id| format!("metadata node {id}: {WAITS}")));
+        let mut texts = cluster.texts();
+        assert_eq!(
+            texts.remove(1),
+            "there is no controller: 0 of 3 metadata nodes can vote, and 2 are needed"
+        );
+        assert_eq!(texts, [1, 2, 3].map(|id| format!("metadata node {id}: {WAITS}")));
         assert_eq!(cluster.needed().iter().filter(|reason| reason.ends_with(WAITS)).count(), 6);
         assert!(!cluster.answer().text.contains("responds"));
     }
@@ -43,13 +46,12 @@ fn there_is_no_controller_if_all_nodes_wait() {
 #[test]
 fn a_silent_broker_blocks_writes_while_there_is_no_controller() {
     let mut cluster = with_waiting_nodes(3, false);
-    assert!(cluster.answer().text.contains("Clients can read and write"));
-    cluster.readiness.insert(BrokerId(103), Err("refused".to_owned()));
+    assert_eq!(cluster.answer().text, "There is no controller. No write is waiting.");
+    cluster.reports.insert(BrokerId(103), Err("refused".to_owned()));
     let blocked = "writes with acks=all are blocked in 1 partition: broker 103 is not responding";
     assert!(cluster.texts().iter().any(|text| text.starts_with(blocked)), "{:?}", cluster.texts());
-    assert_eq!(cluster.answer().text, "Some topics refuse writes.");
-    assert!(cluster.answer().detail.starts_with("There is no controller"));
-    assert!(cluster.observe(|it| quorum_summary(it, &[])).detail.starts_with("Some writes fail"));
+    assert_eq!(cluster.answer().text, "Writes are blocked in at least 1 partition.");
+    assert!(cluster.answer().detail.starts_with("Without a controller"));
 }
 
 #[test]
@@ -59,7 +61,7 @@ fn lost_commits_need_a_recovery_only_without_an_intact_majority() {
         let status = cluster.nodes[index].1.as_mut().unwrap();
         status.problem = Some("the database of this node has lost commits: 7 of 9".to_owned());
         status.lost_databases = vec![status.node_id];
-        cluster.problems().pop().unwrap()
+        cluster.problems().into_iter().rfind(|it| it.kind == ProblemKind::MetadataNodeImpaired).unwrap()
     };
     let minority = lose_commits(2);
     assert!(minority.text.contains("node 3 has lost commits; unless you have a newer copy, restart"));
@@ -72,8 +74,9 @@ fn brokers_do_not_repeat_that_there_is_no_controller() {
     for (waiting, is_reported) in [(1, true), (3, false)] {
         let mut cluster = with_waiting_nodes(waiting, false);
         let check =
-            http_api::Check { name: "heartbeat".into(), ok: false, detail: "late".into(), degraded: false };
-        cluster.readiness.insert(BrokerId(101), Ok(Readiness { ready: false, checks: vec![check] }));
+            http_api::Check { name: "metadata".into(), ok: false, detail: "late".into(), degraded: false };
+        cluster.report(101).checks = vec![check];
+        cluster.brokers[0]["lastHeartbeat"] = NOW_MS.into();
         assert_eq!(cluster.texts().contains(&"broker 101: late".to_owned()), is_reported);
     }
 }

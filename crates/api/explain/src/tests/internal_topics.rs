@@ -28,16 +28,17 @@ fn internal_topics_with_too_few_replicas_cause_a_warning() {
     );
     let commands = ["__consumer_offsets", "__jobs"];
     assert_eq!(problem.next, commands.map(|name| format!("dmq topic alter {name} --replication-factor 3")));
-    assert!(cluster.observe(|cluster| broker_for_settings(cluster.image).is_some()));
 }
 
 #[test]
 fn the_brokers_and_their_settings_limit_the_expected_replicas() {
     let mut cluster = grown_cluster();
-    cluster.startup_settings.insert("offsets.topic.replication.factor".to_owned(), "1".to_owned());
+    cluster
+        .report(101)
+        .replication_factors
+        .insert("offsets.topic.replication.factor".to_owned(), "1".to_owned());
     cluster.brokers[2]["cordoned"] = true.into();
     assert_eq!(cluster.problems()[0].next, ["dmq topic alter __jobs --replication-factor 2"]);
     cluster.brokers.truncate(1);
     assert_eq!(cluster.problems(), []);
-    assert!(cluster.observe(|cluster| broker_for_settings(cluster.image).is_none()));
 }

@@ -26,7 +26,7 @@ pub(super) fn unready_groups() -> [GroupInfo; 8] {
 
 #[test]
 fn a_group_that_is_not_ready_has_a_cause_and_a_remedy() {
-    let explained = unready_groups().map(|group| groups::explain(&group, NOW_MS));
+    let explained = unready_groups().map(|group| explain_group(&group));
     assert!(explained.iter().all(|it| !it.healthy));
     assert_eq!(
         explained.each_ref().map(|it| it.text.strip_prefix("billing is not ready").unwrap()),
@@ -52,8 +52,7 @@ fn a_group_that_is_not_ready_has_a_cause_and_a_remedy() {
 
 #[test]
 fn a_group_that_is_not_ready_is_one_warning_even_if_it_is_behind() {
-    let mut cluster = TestCluster::healthy();
-    cluster.groups.behind = vec![not_ready(&json!([]))];
-    let problems: Vec<_> = cluster.problems().iter().map(|it| (it.kind, it.severity)).collect();
+    let problems = groups::problems_of(&not_ready(&json!([])), &groups::GroupEvidence::default(), NOW_MS);
+    let problems: Vec<_> = problems.iter().map(|it| (it.kind, it.severity)).collect();
     assert_eq!(problems, [(ProblemKind::GroupNotReady, Severity::Warning)]);
 }

@@ -55,7 +55,7 @@ fn rest_workers_are_compared_with_the_producers() {
         (Some((0, 0, None)), " because no worker has polled it in the last minute"),
         (None, "; its workers are unknown, because a partition leader has not reported them"),
     ] {
-        let text = groups::explain(&share_group(workers), NOW_MS).text;
+        let text = explain_group(&share_group(workers)).text;
         assert_eq!(text, format!("billing is 2 min behind (2,850 records){cause}"));
     }
 }
@@ -64,13 +64,13 @@ fn rest_workers_are_compared_with_the_producers() {
 fn members_of_a_share_group_need_no_partitions_of_their_own() {
     let mut group = GroupInfo { members: slow_group(0).members, ..share_group(None) };
     group.offsets[0].member_id = None;
-    assert!(groups::explain(&group, NOW_MS).text.ends_with("; it has 1 member, but has not caught up yet"));
+    assert!(explain_group(&group).text.ends_with("; it has 1 member, but has not caught up yet"));
 }
 
 #[test]
 fn consumers_that_commit_without_joining_are_mentioned() {
     let text = |committed_ms_ago| {
-        groups::explain(&GroupInfo { members: Vec::new(), ..slow_group(committed_ms_ago) }, NOW_MS).text
+        explain_group(&GroupInfo { members: Vec::new(), ..slow_group(committed_ms_ago) }).text
     };
     assert!(text(2_000).ends_with("; its offsets were committed 2.0 s ago, but it has no members"));
     assert!(text(300_000).ends_with(" because it has no members"));

@@ -5,6 +5,7 @@ use access::Operation::Describe;
 use crate::{
     Readiness,
     connections::ConnectedClients,
+    evidence::{BrokerReport, ClientReport, SilentNodes},
     logs::{LogLine, LogsQuery},
     rights::Right,
     route::{Audit, Cost, Param, Response, Route, Server, Shape},
@@ -27,6 +28,27 @@ pub static BROKER_READYZ: Route = Route::get("/readyz", Right::Anyone, Cost::PRO
         Response::json::<Readiness>(200).about("Ready"),
         Response::json::<Readiness>(503).about("Not ready"),
     ]);
+
+/// Get the evidence of this broker
+///
+/// Metadata nodes derive `GET /api/v1/problems` from it.
+pub static GET_EVIDENCE: Route = Route::get("/api/v1/evidence", Right::Everything, Cost::BOUNDED, Audit::Read)
+    .operation("health", "evidence")
+    .responses(&[Response::json::<BrokerReport>(200)]);
+
+/// List the URLs of the metadata nodes that do not respond to this broker
+pub static BROKER_PROBE_QUORUM: Route =
+    Route::get("/api/v1/evidence/quorum", Right::Node, Cost::BOUNDED, Audit::Read)
+        .operation("health", "probeQuorum")
+        .responses(&[Response::json::<SilentNodes>(200)]);
+
+/// Get the evidence of this broker about its clients
+///
+/// Coordinators use it to explain the lag of their groups.
+pub static GET_CLIENT_EVIDENCE: Route =
+    Route::get("/api/v1/evidence/clients", Right::Everything, Cost::BOUNDED, Audit::Read)
+        .operation("health", "clientEvidence")
+        .responses(&[Response::json::<ClientReport>(200)]);
 
 /// Prometheus metrics
 pub static BROKER_METRICS: Route =
@@ -66,7 +88,7 @@ pub static BROKER_WOULD_REFUSE: Route =
 ///
 /// Connections with the same client id, user, address and software are merged into one entry. At
 /// most the 10,000 most recently active entries are returned. `throttled` lists up to 1,000
-/// exhausted quotas.
+/// exhausted quotas, and `usage` the rates and errors of the heaviest and the troubled clients.
 pub static LIST_CONNECTIONS: Route = Route::get(
     "/api/v1/connections",
     Right::Cluster(Describe),

@@ -6,6 +6,8 @@ use utoipa::IntoParams;
 
 use crate::{
     Readiness,
+    diagnosis::Diagnosis,
+    evidence::SilentNodes,
     logs::{LogLine, LogsQuery},
     rights::Right,
     route::{Audit, Cost, Param, READ_PROBLEMS, Response, Route, Server, Shape},
@@ -48,6 +50,20 @@ pub static READYZ: Route = Route::get("/readyz", Right::Anyone, Cost::PROBE, Aud
         Response::problem(400, ""),
         Response::json::<Readiness>(503).about("Not ready; the checks contain the reason"),
     ]);
+
+/// List the problems of the cluster
+///
+/// The node asks all metadata nodes and brokers for their evidence, and waits up to 3 s for each.
+/// Problems of topics, groups and transactions that the user may not describe are omitted.
+pub static LIST_PROBLEMS: Route =
+    Route::get("/api/v1/problems", Right::Cluster(Describe), Cost::BOUNDED, Audit::Read)
+        .operation("health", "listProblems")
+        .responses(&[Response::json::<Diagnosis>(200)]);
+
+/// List the URLs of the metadata nodes that do not respond to this node
+pub static PROBE_QUORUM: Route = Route::get("/api/v1/evidence/quorum", Right::Node, Cost::BOUNDED, Audit::Read)
+    .operation("health", "probeQuorum")
+    .responses(&[Response::json::<SilentNodes>(200)]);
 
 /// Get the Prometheus metrics
 pub static METRICS: Route = Route::get("/metrics", Right::Cluster(Describe), Cost::LISTING, Audit::Read)

@@ -156,8 +156,17 @@ pub(super) fn write_disks(brokers: &[BrokerDisks], out: &mut dyn Write) -> io::R
             ]);
             let failure = disk.error.as_ref().map(|error| format!("{} is not available: {error}", disk.path));
             let forecast = disk.forecast.map(|it| disk::forecast_check(&disk.path, it).detail);
-            problems.extend(failure.or(forecast).map(|text| format!("broker {id}: {text}")));
-            foreign.extend(usage.filter(|(own, other)| other > own).map(|_| format!("broker {id}")));
+            problems.extend(
+                failure
+                    .or_else(|| disk.shortage.clone())
+                    .or(forecast)
+                    .map(|text| format!("broker {id}: {text}")),
+            );
+            foreign.extend(
+                usage
+                    .filter(|(own, other)| other > own && Some(*other) > disk.free_bytes)
+                    .map(|_| format!("broker {id}")),
+            );
         }
     }
     table.write(out)?;
@@ -178,6 +187,9 @@ pub(super) fn write_disks(brokers: &[BrokerDisks], out: &mut dyn Write) -> io::R
 fn full_in(disk: &DiskStatus) -> Option<String> {
     if let Some(forecast) = disk.forecast {
         return Some(duration(forecast.full_in_ms));
+    }
+    if disk.shortage.is_some() {
+        return None;
     }
     let ms = disk.free_bytes?.saturating_mul(1_000).checked_div(u64::try_from(disk.growth?).ok()?)?;
     (ms < FULL_IN_MS_MAX).then(|| format!("{} if this continues", duration(ms)))

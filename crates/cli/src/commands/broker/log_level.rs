@@ -53,7 +53,8 @@ impl Render for ProcessLevel {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
         let Self { process, status } = self;
         write!(out, "{process} logs at level {}", status.filter)?;
-        if let Some((level, ms)) = status.reverts_to.as_ref().zip(status.reverts_in_ms) {
+        let other_level = status.reverts_to.as_ref().filter(|level| **level != status.filter);
+        if let Some((level, ms)) = other_level.zip(status.reverts_in_ms) {
             // Rounds up, so that 5 min do not appear as 4 min.
             write!(
                 out,

@@ -1,53 +1,101 @@
 //! `dmq cluster status`: the metadata nodes, the brokers, and the problems of the cluster with
-//! suggested commands. The diagnostic rules are in the [`explain`] crate.
+//! suggested commands. A metadata node makes the diagnosis.
 
 use std::{
-    collections::BTreeMap,
     io::{self, Write},
     path::Path,
+    sync::Arc,
     time::Duration,
 };
 
-use common::{BrokerId, BrokerStatus, TopicSummary};
-use explain::{ClusterObservation, ObservedGroups, Problem, Severity, text::shell_word};
-use futures_util::{StreamExt as _, future::join3, stream};
-use http_api::{BrokerInfo, ClusterImage, RaftStatus, Readiness};
-use metadata_client::{HttpClient, api, survey};
-use operations::brokers::Brokers;
-use runtime::clock;
+use explain::{Answer, Diagnosis, Problem, Severity, text::shell_word};
+use http_api::{BrokerInfo, RaftStatus, diagnosis::ClusterTotals};
+use metadata_client::{HttpClient, HttpOptions, api};
 use serde::Serialize;
-use settings::{Configs, services_json::SecurityMode};
+use settings::services_json::SecurityMode;
 use transport::client_url;
 
 use crate::{
     commands::{raft::QuorumView, up::find_connected},
     connection::ConnectionArgs,
-    exit::{Exit, Failure},
+    exit::{Exit, Failure, is_connection_refused},
     output::{Render, Table, count, highlighted, or_dash},
     watch::WatchArgs,
 };
 
-/// How long a broker may take to report its readiness.
-const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the metadata nodes get to respond. If none does, they get the whole `--timeout`.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a broker may take to list the consumer groups.
-const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Number of concurrent requests to brokers.
-const CONCURRENT_REQUESTS: usize = 32;
-
-/// Shows the state of the cluster. Fails if the cluster has no controller or has problems other
-/// than warnings.
+/// Shows the state of the cluster. Fails unless the cluster is known to be healthy.
 pub(crate) async fn show(watch: WatchArgs, connection: &ConnectionArgs) -> Result<(), Failure> {
     let mut health = Ok(());
     let fetch = async || {
-        let cluster = CollectedCluster::collect(connection, true).await?;
-        let status = ClusterView::new(cluster.problems(connection), cluster);
+        let (nodes, diagnosis) = diagnose(connection).await?;
+        let url = nodes.newest().map(|(_, url)| url).unwrap_or_default();
+        let features = api::feature_level().send(&connection.http(), url).await;
+        let status = ClusterView::new(nodes, diagnosis, features.ok().map(|features| features.max_level));
         health = status.check();
         Ok::<_, Failure>(status)
     };
     watch.emit(connection.output, fetch).await?;
     health
+}
+
+/// Returns the metadata nodes as this machine sees them, and the diagnosis of the one that is best
+/// informed. If `dmq up` runs the cluster, the suggested commands are adapted to it.
+pub(crate) async fn diagnose(connection: &ConnectionArgs) -> Result<(QuorumView, Diagnosis), Failure> {
+    let urls = connection.nodes()?;
+    // A busy node can need more than the usual time to accept a connection.
+    let client = |timeout| {
+        let options =
+            HttpOptions { connect_timeout: timeout, request_timeout: timeout, ..HttpOptions::default() };
+        HttpClient::new(options).with_routes(Arc::clone(&connection.routes))
+    };
+    let mut http = client(connection.timeout.min(FIRST_TIMEOUT));
+    let mut nodes = QuorumView::fetch(&http, &urls).await;
+    let is_slow = |nodes: &QuorumView| {
+        nodes
+            .0
+            .iter()
+            .flat_map(|it| &it.error)
+            .any(|it| it.contains("timed out") || it.contains("no response"))
+    };
+    nodes.check_access()?;
+    if nodes.newest().is_none() && is_slow(&nodes) {
+        http = client(connection.timeout);
+        nodes = QuorumView::fetch(&http, &urls).await;
+        nodes.check_access()?;
+    }
+    let Some((_, url)) = nodes.newest() else {
+        connection.output.emit(&nodes)?;
+        let error = nodes.0.iter().find_map(|node| node.error.as_deref()).unwrap_or("no response");
+        let advice = if is_slow(&nodes) {
+            "the nodes may be overloaded or behind a firewall; a higher --timeout waits longer"
+        } else if nodes.0.iter().flat_map(|it| &it.error).all(|it| is_connection_refused(it)) {
+            "start a cluster with `dmq up`, or specify another one with --metadata"
+        } else {
+            "check the addresses and the security options, or specify another cluster with --metadata"
+        };
+        let message = if nodes.0.iter().any(|node| node.is_waiting) {
+            "no metadata node has opened its database; they continue when it is available".to_owned()
+        } else {
+            format!("no metadata node returned its state: {error}\n     {advice}")
+        };
+        return Err(Failure::new(Exit::Unavailable, message));
+    };
+    let mut diagnosis = api::problems().send(&http, url).await?;
+    explain::add_outsiders(&mut diagnosis, &nodes.observed());
+    let problems = &mut diagnosis.problems;
+    if !problems.is_empty()
+        && let Some(cluster) = find_connected(connection)
+    {
+        problems.iter_mut().for_each(|problem| cluster.complete_start_commands(&mut problem.next));
+    }
+    if let Some(tls) = transport::installed().filter(|tls| tls.mode() == SecurityMode::Required) {
+        let ca_file = tls.ca_file();
+        problems.iter_mut().for_each(|problem| encrypt_requests(&mut problem.next, &ca_file));
+    }
+    Ok((nodes, diagnosis))
 }
 
 /// Adds the CA certificate to commands that call `curl`.
@@ -58,146 +106,17 @@ fn encrypt_requests(commands: &mut [String], ca_file: &Path) {
     }
 }
 
-/// Requests the readiness checks of the brokers. An OFFLINE one may be running, and know why.
-async fn observe_readiness(
-    http: &HttpClient,
-    brokers: &[BrokerInfo],
-) -> BTreeMap<BrokerId, Result<Readiness, String>> {
-    http.routes().add_brokers(brokers);
-    let asked = brokers.iter().filter(|it| it.status != BrokerStatus::Draining);
-    let requests = asked.map(|broker| async move {
-        (broker.broker_id, survey::readiness(http, &broker.url(), READINESS_TIMEOUT).await)
-    });
-    stream::iter(requests).buffered(CONCURRENT_REQUESTS).collect().await
-}
-
-/// Finds the consumer groups that are behind, and requests the details of those furthest behind.
-async fn observe_groups(http: &HttpClient, brokers: &[BrokerInfo]) -> ObservedGroups {
-    // Without an ONLINE broker, the lag of groups is unknown and not relevant.
-    let Ok(brokers) = Brokers::online(http.clone(), brokers) else { return ObservedGroups::default() };
-    let mut listed = match brokers.list_groups(GROUPS_TIMEOUT).await {
-        Ok(listed) => listed,
-        Err(failure) => {
-            let error = failure.message.lines().next().map(str::to_owned);
-            return ObservedGroups { error, ..ObservedGroups::default() };
-        }
-    };
-    survey::lagging_groups(http, &brokers.urls, &mut listed).await
-}
-
-/// The state of a cluster, as reported by its processes.
-pub(crate) struct CollectedCluster {
-    nodes: QuorumView,
-    image: ClusterImage,
-    readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
-    startup_settings: Configs,
-    groups: ObservedGroups,
-    /// The highest feature level supported by the most up-to-date metadata node.
-    max_feature_level: Option<u16>,
-}
-
-impl CollectedCluster {
-    /// Requests the state of all processes. Consumer group lag is optional, because collecting it
-    /// can take seconds.
-    pub(crate) async fn collect(connection: &ConnectionArgs, has_groups: bool) -> Result<Self, Failure> {
-        let http = connection.http();
-        let nodes = QuorumView::fetch(&http, &connection.nodes()?).await;
-        let Some((newest, url)) = nodes.newest() else {
-            connection.output.emit(&nodes)?;
-            if nodes.0.iter().any(|node| node.is_waiting) {
-                let message = "no metadata node has opened its database; they continue when it is available";
-                return Err(Failure::new(Exit::Unavailable, message));
-            }
-            let advice = "start a cluster with `dmq up`, or specify another one with --metadata";
-            let error = nodes.0.iter().find_map(|node| node.error.as_deref()).unwrap_or("no response");
-            return Err(Failure::new(
-                Exit::Unavailable,
-                format!("no metadata node returned its state: {error}\n     {advice}"),
-            ));
-        };
-        let read_image = async || {
-            let mut image = api::cluster().send(&http, url).await?;
-            // Only the controller knows the times of the last heartbeats.
-            if newest.is_leader
-                && let Ok(brokers) = api::brokers().send(&http, url).await
-            {
-                image.brokers = brokers;
-            }
-            Ok::<_, Failure>(image)
-        };
-        let mut image = read_image().await?;
-        // Without a controller, the list would wait for coordinators that are not replaced.
-        let has_groups = has_groups && nodes.leader().is_some();
-        let groups = async {
-            if has_groups { observe_groups(&http, &image.brokers).await } else { ObservedGroups::default() }
-        };
-        let features = api::feature_level();
-        let (readiness, groups, features) =
-            join3(observe_readiness(&http, &image.brokers), groups, features.send(&http, url)).await;
-        // The session of a silent broker may have expired during the wait for it.
-        if readiness.values().any(Result::is_err) {
-            image = read_image().await?;
-        }
-        let max_feature_level = features.ok().map(|features| features.max_level);
-        let startup = match explain::broker_for_settings(&image) {
-            Some(broker) => survey::startup_settings(&http, &broker.url(), READINESS_TIMEOUT).await,
-            None => None,
-        };
-        let startup_settings = startup.map(|startup| startup.configs).unwrap_or_default();
-        Ok(Self { nodes, image, readiness, startup_settings, groups, max_feature_level })
-    }
-
-    pub(crate) fn brokers(&self) -> &[BrokerInfo] {
-        &self.image.brokers
-    }
-
-    /// Returns the cluster's problems. If `dmq up` runs the cluster, the suggested commands are
-    /// adapted to it.
-    pub(crate) fn problems(&self, connection: &ConnectionArgs) -> Vec<Problem> {
-        let mut problems = self.explain(explain::problems);
-        if !problems.is_empty()
-            && let Some(cluster) = find_connected(connection)
-        {
-            problems.iter_mut().for_each(|problem| cluster.complete_start_commands(&mut problem.next));
-        }
-        if let Some(tls) = transport::installed().filter(|tls| tls.mode() == SecurityMode::Required) {
-            let ca_file = tls.ca_file();
-            problems.iter_mut().for_each(|problem| encrypt_requests(&mut problem.next, &ca_file));
-        }
-        problems
-    }
-
-    /// Applies a rule from the [`explain`] crate.
-    pub(crate) fn explain<T>(&self, rule: impl FnOnce(&ClusterObservation<'_>) -> T) -> T {
-        rule(&ClusterObservation {
-            now_ms: clock::unix_ms(),
-            nodes: &self.nodes.observed(),
-            image: &self.image,
-            readiness: &self.readiness,
-            startup_settings: &self.startup_settings,
-            groups: &self.groups,
-        })
-    }
-}
-
 /// A summary of the cluster.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ClusterView {
-    cluster_id: String,
-    metadata_version: u64,
-    feature_level: u16,
+    #[serde(flatten)]
+    totals: Option<ClusterTotals>,
     /// Higher than the feature level until an upgrade is finalized.
     max_feature_level: Option<u16>,
     controller: Option<u64>,
     nodes: QuorumView,
-    brokers: Vec<BrokerInfo>,
-    /// The number of topics that are not internal.
-    topics: usize,
-    internal_topics: usize,
-    partitions: usize,
-    offline_partitions: usize,
-    under_replicated_partitions: usize,
+    answer: Answer,
     /// The messages of all problems that are errors.
     problems: Vec<String>,
     /// All problems and warnings with their details.
@@ -205,34 +124,25 @@ struct ClusterView {
 }
 
 impl ClusterView {
-    /// Fails if the cluster has no controller or has problems. The output already describes them.
+    /// Fails unless the cluster is healthy. The output already describes the reason.
     fn check(&self) -> Result<(), Failure> {
         if self.controller.is_none() {
             return Err(Failure::new(Exit::Unavailable, "there is no controller, so nothing can be changed"));
         }
-        if self.problems.is_empty() { Ok(()) } else { Err(Failure::new(Exit::Failed, String::new())) }
+        if self.answer.healthy { Ok(()) } else { Err(Failure::new(Exit::Failed, String::new())) }
     }
 
-    fn new(explanations: Vec<Problem>, cluster: CollectedCluster) -> Self {
-        let CollectedCluster { nodes, image, max_feature_level, .. } = cluster;
-        let summary = TopicSummary::of(image.topics.iter().flat_map(|topic| &topic.partitions));
-        let internal_topics = image.topics.iter().filter(|topic| topic.topic_name.is_internal()).count();
-        let errors = explanations.iter().filter(|problem| problem.severity == Severity::Error);
+    fn new(nodes: QuorumView, diagnosis: Diagnosis, max_feature_level: Option<u16>) -> Self {
+        let Diagnosis { answer, problems, cluster, controller_id, .. } = diagnosis;
+        let errors = problems.iter().filter(|problem| problem.severity == Severity::Error);
         Self {
-            cluster_id: image.cluster_id.to_string(),
-            metadata_version: image.version.0,
-            feature_level: image.feature_level,
+            totals: cluster,
             max_feature_level,
-            controller: nodes.leader().map(|status| status.node_id.0),
-            topics: image.topics.len() - internal_topics,
-            internal_topics,
-            partitions: image.total_partitions,
-            offline_partitions: summary.offline,
-            under_replicated_partitions: summary.under_replicated,
-            problems: errors.map(|problem| problem.text.clone()).collect(),
-            explanations,
+            controller: controller_id.map(|id| id.0),
             nodes,
-            brokers: image.brokers,
+            answer,
+            problems: errors.map(|problem| problem.text.clone()).collect(),
+            explanations: problems,
         }
     }
 
@@ -253,74 +163,96 @@ impl ClusterView {
         table
     }
 
-    fn brokers_table(&self) -> Table<6> {
-        let mut table = Table::new(["BROKER", "STATUS", "RACK", "LEADS", "REPLICAS", "URL"]);
-        for broker in &self.brokers {
-            table.row([
-                broker.broker_id.to_string(),
-                crate::commands::broker::cordon::describe_status(broker),
-                or_dash(broker.rack.as_ref()),
-                broker.leader_partitions.to_string(),
-                broker.replica_partitions.to_string(),
-                client_url(&broker.url()).into_owned(),
-            ]);
+    fn write_totals(&self, out: &mut dyn Write, totals: &ClusterTotals) -> io::Result<()> {
+        let ClusterTotals { cluster_id, metadata_version, feature_level, .. } = totals;
+        writeln!(
+            out,
+            "cluster {cluster_id}  metadata version {metadata_version}  controller {}",
+            or_dash(self.controller)
+        )?;
+        writeln!(
+            out,
+            "{}, {}, {} without leader, {} under-replicated",
+            crate::commands::topic::count_topics(totals.topics, totals.internal_topics),
+            count(totals.partitions, "partition"),
+            totals.offline_partitions,
+            totals.under_replicated_partitions
+        )?;
+        if let Some(max) = self.max_feature_level.filter(|max| max > feature_level) {
+            writeln!(
+                out,
+                "upgrade not finalized: feature level {feature_level} of {max}; see `dmq cluster upgrade status`"
+            )?;
         }
-        table
+        writeln!(out)
     }
 
-    /// Writes the problems of this severity, each with its commands.
-    fn write_problems(&self, out: &mut dyn Write, title: &str, severity: Severity) -> io::Result<()> {
-        let mut problems = self.explanations.iter().filter(|problem| problem.severity == severity).peekable();
-        if problems.peek().is_some() {
-            let title = format!("{title}:");
-            writeln!(out, "\n{}", if severity == Severity::Error { highlighted(title) } else { title })?;
-        }
-        for problem in problems {
-            writeln!(out, "  {}", problem.text)?;
-            for command in &problem.next {
+    /// Writes each problem with its commands, and its consequences below it.
+    fn write_problems(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut section = None;
+        for problem in &self.explanations {
+            if problem.caused_by.is_some() {
+                writeln!(out, "    as a result, {}", problem.text)?;
+            } else {
+                match section.replace(problem.severity) {
+                    Some(severity) if severity == problem.severity => {}
+                    _ if problem.severity == Severity::Error => {
+                        writeln!(out, "\n{}", highlighted("problems:".to_owned()))?
+                    }
+                    _ => writeln!(out, "\nwarnings:")?,
+                }
+                writeln!(out, "  {}", problem.text)?;
+            }
+            let cause = problem.caused_by.and_then(|index| self.explanations.get(index));
+            for command in problem.next.iter().filter(|it| cause.is_none_or(|cause| !cause.next.contains(it)))
+            {
                 writeln!(out, "      {command}")?;
+            }
+            if cause.is_none() {
+                writeln!(out, "      runbook: {}", problem.runbook)?;
             }
         }
         Ok(())
     }
 }
 
+fn brokers_table(brokers: &[BrokerInfo]) -> Table<6> {
+    let mut table = Table::new(["BROKER", "STATUS", "RACK", "LEADS", "REPLICAS", "URL"]);
+    for broker in brokers {
+        table.row([
+            broker.broker_id.to_string(),
+            crate::commands::broker::cordon::describe_status(broker),
+            or_dash(broker.rack.as_ref()),
+            broker.leader_partitions.to_string(),
+            broker.replica_partitions.to_string(),
+            client_url(&broker.url()).into_owned(),
+        ]);
+    }
+    table
+}
+
 impl Render for ClusterView {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(
-            out,
-            "cluster {}  metadata version {}  controller {}",
-            self.cluster_id,
-            self.metadata_version,
-            or_dash(self.controller)
-        )?;
-        writeln!(
-            out,
-            "{}, {}, {} without leader, {} under-replicated",
-            crate::commands::topic::count_topics(self.topics, self.internal_topics),
-            count(self.partitions, "partition"),
-            self.offline_partitions,
-            self.under_replicated_partitions
-        )?;
-        if let Some(max) = self.max_feature_level.filter(|max| *max > self.feature_level) {
-            let level = self.feature_level;
-            writeln!(
-                out,
-                "upgrade not finalized: feature level {level} of {max}; see `dmq cluster upgrade status`"
-            )?;
+        if let Some(totals) = &self.totals {
+            self.write_totals(out, totals)?;
         }
-        writeln!(out)?;
         self.nodes_table().write(out)?;
-        writeln!(out)?;
-        self.brokers_table().write(out)?;
-        self.write_problems(out, "problems", Severity::Error)?;
-        self.write_problems(out, "warnings", Severity::Warning)?;
-        if self.problems.is_empty() {
-            let nodes = self.nodes.0.len();
-            let brokers = self.brokers.len();
-            writeln!(out, "\nhealthy: {}, {}", count(nodes, "metadata node"), count(brokers, "broker"))?;
+        if let Some(totals) = &self.totals {
+            writeln!(out)?;
+            brokers_table(&totals.brokers).write(out)?;
         }
-        Ok(())
+        self.write_problems(out)?;
+        match self.totals.as_ref().filter(|_| self.answer.text.starts_with("Healthy")) {
+            Some(totals) => {
+                let nodes = count(self.nodes.0.len(), "metadata node");
+                let warnings = match self.explanations.len() {
+                    0 => String::new(),
+                    warnings => format!(", with {}", count(warnings, "warning")),
+                };
+                writeln!(out, "\nhealthy: {nodes}, {}{warnings}", count(totals.brokers.len(), "broker"))
+            }
+            None => writeln!(out, "\n{} {}", self.answer.text, self.answer.detail),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use http_api::groups::{
 };
 use serde::Serialize;
 
-use crate::output::{Render, Table, comma_separated, count, or_dash};
+use crate::output::{Render, Table, comma_separated, count, or_dash, printable};
 
 /// Groups, sorted by lag.
 #[derive(Serialize)]
@@ -68,29 +68,35 @@ impl Render for GroupView {
             partitions => format!(", nothing committed in {}", count(partitions, "partition")),
         };
         let is_known = group.offsets.iter().any(|offset| offset.lag.is_some());
-        let lag = if is_known {
-            format!("{} behind", count(group.lag, "record"))
-        } else {
-            "lag unknown".to_owned()
+        let unknown = group.offsets.iter().filter(|it| it.offset.is_some() && it.lag.is_none()).count();
+        let records = count(group.lag, "record");
+        let lag = match unknown {
+            _ if !is_known => "lag unknown".to_owned(),
+            0 => format!("{records} behind"),
+            _ => format!("at least {records} behind, lag unknown in {}", count(unknown, "partition")),
         };
         let state = match group.workers.filter(|workers| workers.count > 0 && group.members.is_empty()) {
             Some(workers) => count(workers.count, "REST worker"),
             None => group.state_text.clone(),
         };
-        writeln!(out, "group {}  {state}  generation {}", summary.group_id, group.generation)?;
+        let title = format!("group {}  {state}  generation {}", summary.group_id, group.generation);
+        writeln!(out, "{}", printable(&title))?;
         writeln!(
             out,
             "{} protocol, {}, coordinated by broker {}, {lag}{uncommitted}",
             summary.group_type,
-            if group.protocol.is_empty() { "no assignor" } else { &group.protocol },
+            printable(if group.protocol.is_empty() { "no assignor" } else { &group.protocol }),
             summary.coordinator_id,
         )?;
         if let Some(explanation) = group.explanation.as_ref().filter(|explanation| !explanation.healthy) {
-            writeln!(out, "\n{}", explanation.text)?;
+            writeln!(out, "\n{}", printable(&explanation.text))?;
             let this_command = format!("dmq group describe {}", shell_word(&summary.group_id));
             for command in explanation.next.iter().filter(|command| **command != this_command) {
                 writeln!(out, "    {command}")?;
             }
+        }
+        for note in group.explanation.iter().flat_map(|explanation| &explanation.notes) {
+            writeln!(out, "\nnote: {}", printable(note))?;
         }
         if group.members.iter().any(|member| member.streams.is_some()) {
             writeln!(out)?;
@@ -213,6 +219,22 @@ mod tests {
         view.render(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
         assert!(text.contains("\ng1 is behind\n    dmq group config g1\n"), "{text}");
+    }
+
+    #[test]
+    fn a_partial_sum_is_not_shown_as_the_total_lag() {
+        let group = json!({
+            "groupId": "g1", "groupType": "classic", "state": "Empty", "protocolType": "consumer",
+            "coordinatorId": 101, "stateText": "no members", "protocol": "", "generation": 1,
+            "members": [], "offsets": [], "lag": 5,
+        });
+        let mut view = GroupView(serde_json::from_value(group).unwrap());
+        let offset = |lag| GroupOffset { offset: Some(1), lag, ..GroupOffset::default() };
+        view.0.offsets = vec![offset(Some(5)), offset(None)];
+        let mut out = Vec::new();
+        view.render(&mut out).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.contains("at least 5 records behind, lag unknown in 1 partition"), "{text}");
     }
 
     #[test]

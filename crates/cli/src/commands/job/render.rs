@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::{
     Dmq,
     commands::{shared::time::utc_or_number, summary},
-    output::{Render, Table, count, highlighted, or_dash},
+    output::{Render, Table, count, or_dash},
 };
 
 /// Queues with the number of jobs in each state.
@@ -24,7 +24,6 @@ impl Render for QueueTable {
             ["QUEUE", "READY", "SCHEDULED", "TAKEN", "DEAD", "WORKERS WAITING", "DONE/MIN", "READY SINCE"];
         let mut table = Table::new(columns);
         for queue in &self.0 {
-            let dead = queue.dead.to_string();
             table.row([
                 if queue.paused || queue.pause_reason.is_some() {
                     format!("{} (paused)", queue.name)
@@ -34,7 +33,7 @@ impl Render for QueueTable {
                 queue.ready.to_string(),
                 queue.scheduled.to_string(),
                 queue.taken.to_string(),
-                if queue.dead > 0 { highlighted(dead) } else { dead },
+                queue.dead.to_string(),
                 queue.waiting_workers.to_string(),
                 queue.last_minute.done.to_string(),
                 or_dash(queue.ready_since.map(utc_or_number)),
@@ -194,7 +193,7 @@ impl Render for ScheduleTable {
                 schedule.name.clone(),
                 or_dash(schedule.cron.clone().or(interval)) + &zone,
                 if schedule.pause_reason.is_some() {
-                    highlighted("paused".to_owned())
+                    "paused".to_owned()
                 } else {
                     utc_or_number(schedule.next_at)
                 },

@@ -6,12 +6,13 @@ use std::{
 };
 
 use clap::Subcommand;
-use explain::StopCheck;
+use explain::{StopAnswer, StopCheck};
+use http_api::diagnosis::ClusterTotals;
 use serde::Serialize;
 
 use super::profile::ProfileArgs;
 use crate::{
-    commands::cluster::status::CollectedCluster,
+    commands::cluster::status::diagnose,
     connection::ConnectionArgs,
     exit::{Exit, Failure},
     output::{Render, say},
@@ -25,15 +26,18 @@ const CHECK_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) enum NodeCommand {
     /// Check whether a process can be stopped without disrupting clients
     ///
-    /// The exit code is 0 if it can be stopped, and 1 if not. A broker can be stopped unless one of
-    /// its partitions already lacks another replica. The check takes no lock, but on SIGTERM the
-    /// controller applies the same rule to one broker at a time.
+    /// The answer is yes, no, or "with an outage" if some partitions have too few replicas to ever
+    /// spare a broker. The exit code is 0 only for yes. The check takes no lock, but on SIGTERM the
+    /// controller lets only one broker stop at a time.
     CanStop {
         /// ID of the broker or metadata node
         id: u64,
         /// Wait until it can be stopped, without a time limit; --timeout applies to each request
         #[arg(long)]
         wait: bool,
+        /// Also exit with 0 if the answer is "with an outage"
+        #[arg(long)]
+        allow_outage: bool,
     },
     /// Record a CPU profile of a process on this machine
     ///
@@ -44,28 +48,35 @@ pub(crate) enum NodeCommand {
 impl NodeCommand {
     pub(crate) async fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         match self {
-            Self::CanStop { id, wait } => can_stop(connection, id, wait).await,
+            Self::CanStop { id, wait, allow_outage } => match can_stop(connection, id, wait).await? {
+                StopAnswer::Yes => Ok(()),
+                StopAnswer::WithOutage if allow_outage => Ok(()),
+                StopAnswer::WithOutage => Err(Failure::failed("to accept the outage, add --allow-outage")),
+                StopAnswer::No => Err(Failure::new(Exit::Failed, String::new())),
+            },
             Self::Profile(args) => args.run(connection.output).await,
         }
     }
 }
 
-async fn can_stop(connection: &ConnectionArgs, id: u64, wait: bool) -> Result<(), Failure> {
+async fn can_stop(connection: &ConnectionArgs, id: u64, wait: bool) -> Result<StopAnswer, Failure> {
     let mut last_reason = String::new();
     loop {
-        let cluster = CollectedCluster::collect(connection, false).await?;
-        let mut checks = cluster.explain(explain::stop_checks);
+        let (_, diagnosis) = diagnose(connection).await?;
+        let mut checks = diagnosis.stops;
         checks.retain(|check| check.id == id);
-        if checks.is_empty() {
-            let detail = format!("no broker and no metadata node has the id {id}; see `dmq cluster status`");
-            return Err(Failure::new(Exit::Failed, detail));
-        }
-        let Some(refusal) = checks.iter().find(|check| !check.can_stop) else {
-            return connection.output.emit(&StopChecks(checks));
+        let Some(refusal) = checks.iter().max_by_key(|check| check.answer).cloned() else {
+            let lacks_id =
+                |it: &ClusterTotals| it.brokers.iter().all(|it| u64::try_from(it.broker_id.0) != Ok(id));
+            return Err(Failure::failed(if diagnosis.cluster.as_ref().is_some_and(lacks_id) {
+                format!("no broker and no metadata node has the id {id}; see `dmq cluster status`")
+            } else {
+                format!("the answer is unknown. {} {}", diagnosis.answer.text, diagnosis.answer.detail)
+            }));
         };
-        if !wait {
+        if !wait || refusal.answer != StopAnswer::No {
             connection.output.emit(&StopChecks(checks))?;
-            return Err(Failure::new(Exit::Failed, String::new()));
+            return Ok(refusal.answer);
         }
         if refusal.reason != last_reason {
             say!("waiting until {} can be stopped: {}", refusal.process, refusal.reason);
@@ -82,8 +93,12 @@ struct StopChecks(Vec<StopCheck>);
 
 impl Render for StopChecks {
     fn render(&self, out: &mut dyn Write) -> io::Result<()> {
-        for StopCheck { process, can_stop, reason, .. } in &self.0 {
-            let answer = if *can_stop { "can be stopped" } else { "must not be stopped now" };
+        for StopCheck { process, answer, reason, .. } in &self.0 {
+            let answer = match answer {
+                StopAnswer::Yes => "can be stopped",
+                StopAnswer::WithOutage => "can be stopped only with an outage",
+                StopAnswer::No => "must not be stopped now",
+            };
             writeln!(out, "{process} {answer}: {reason}")?;
         }
         Ok(())

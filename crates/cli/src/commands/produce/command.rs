@@ -51,7 +51,7 @@ const RETRY_REPORT_DELAY: Duration = Duration::from_secs(2);
 const BINARY_PROBE_BYTES: usize = 8192;
 
 /// Maximum number of ranges of lines in a message.
-const RANGES_SHOWN_MAX: usize = 50;
+const RANGES_SHOWN_MAX: usize = 8;
 
 /// Write each line of a file or of standard input as a record, and print the offsets
 #[derive(Debug, Args)]
@@ -427,9 +427,13 @@ fn describe_lines(lines: &LineRanges) -> String {
     let save = || {
         let mut file = tempfile::Builder::new().prefix("dmq-lines-").tempfile().ok()?;
         file.write_all(format!("{lines}\n").as_bytes()).ok()?;
-        Some(format!("the lines listed in {}", file.keep().ok()?.1.display()))
+        Some(format!("; all are listed in {}", file.keep().ok()?.1.display()))
     };
-    (lines.0.len() > RANGES_SHOWN_MAX).then(save).flatten().unwrap_or_else(|| lines.to_string())
+    let shown = LineRanges(lines.0.iter().copied().take(RANGES_SHOWN_MAX).collect());
+    match lines.0.len().saturating_sub(RANGES_SHOWN_MAX) {
+        0 => shown.to_string(),
+        more => format!("{shown} and {}{}", count(more, "more range"), save().unwrap_or_default()),
+    }
 }
 
 /// Returns the most important error of the records that were sent.
@@ -455,8 +459,9 @@ fn check_deliveries(deliveries: &mut Deliveries) -> Result<(), Failure> {
     }
     if deliveries.failed > 1 {
         failure.message = format!(
-            "{} records were refused or have an unknown result; {}",
-            deliveries.failed, failure.message
+            "{} were refused or have an unknown result; {}",
+            count(deliveries.failed, "record"),
+            failure.message
         );
     }
     Err(failure)

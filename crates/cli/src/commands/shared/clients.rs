@@ -8,10 +8,10 @@ use std::{
 
 use access::quota::QuotaTarget;
 use clap::Args;
-use common::{BrokerId, Offset, PartitionId};
-use explain::text::shell_word;
+use common::{BrokerId, Offset, PartitionId, text::with_commas};
+use explain::text::{duration, shell_word, size};
 use http_api::{
-    connections::{ConnectedClients, ThrottledClients},
+    connections::{ClientUsage, ConnectedClients, ThrottledClients},
     records::{ClientInfo, RecordTrace, TopicWriters},
 };
 use metadata_client::api;
@@ -25,6 +25,12 @@ use crate::{
     output::{Render, Table, comma_separated, or_dash, say},
     watch::WatchArgs,
 };
+
+/// The number of rows in the table of the heaviest clients. JSON has more.
+const HEAVIEST_MAX: usize = 20;
+
+/// The number of rows in the table of refused requests. JSON has more.
+const REFUSED_MAX: usize = 20;
 
 /// The clients to show.
 #[derive(Debug, Args)]
@@ -103,6 +109,7 @@ impl Render<Dmq> for ConnectedClients {
             table.row([client, host, user, software, connections, plain, brokers, last_request]);
         }
         table.write(out)?;
+        write_usage(out, &self.usage)?;
         for ThrottledClients { entity, quota, brokers } in &self.throttled {
             let parts = [("user", &entity.user), ("client", &entity.client_id), ("address", &entity.ip)];
             let name = |(noun, target): (&str, &Option<QuotaTarget>)| {
@@ -115,6 +122,61 @@ impl Render<Dmq> for ConnectedClients {
         }
         Ok(())
     }
+}
+
+/// Writes the heaviest clients, and the errors of all.
+fn write_usage(out: &mut dyn Write, usage: &[ClientUsage]) -> io::Result<()> {
+    let name = |it: &ClientUsage| or_dash(Some(&it.client_id).filter(|id| !id.is_empty()));
+    let rate = |bytes| format!("{}/s", size(bytes));
+    let mut table = Table::new([
+        "HEAVIEST",
+        "USER",
+        "IN",
+        "OUT",
+        "REQUESTS",
+        "NEW CONNECTIONS",
+        "NEW PRODUCERS",
+        "THROTTLED",
+    ]);
+    for client in usage.iter().take(HEAVIEST_MAX) {
+        table.row([
+            name(client),
+            client.user.to_string(),
+            rate(client.bytes_in_per_second),
+            rate(client.bytes_out_per_second),
+            format!("{}/s", client.requests_per_second),
+            format!("{}/min", client.connections_per_minute),
+            format!("{}/min", client.producer_ids_per_minute),
+            format!("{} %", client.throttled_percent),
+        ]);
+    }
+    if !usage.is_empty() {
+        writeln!(out)?;
+        table.write(out)?;
+    }
+    let mut table = Table::new(["REFUSED", "USER", "REQUEST", "RESOURCE", "ERROR", "TIMES", "LAST"]);
+    let refusals: Vec<_> =
+        usage.iter().flat_map(|it| it.refusals.iter().map(move |refusal| (it, refusal))).collect();
+    for (client, refusal) in refusals.iter().take(REFUSED_MAX) {
+        table.row([
+            name(client),
+            client.user.to_string(),
+            refusal.request.clone(),
+            or_dash(refusal.resource.as_ref().map(|it| &it.name)),
+            refusal.error.clone(),
+            refusal.count.to_string(),
+            format!("{} ago", duration(refusal.ago_ms)),
+        ]);
+    }
+    if !refusals.is_empty() {
+        writeln!(out)?;
+        table.write(out)?;
+    }
+    if refusals.len() > REFUSED_MAX {
+        let more = with_commas(&(refusals.len() - REFUSED_MAX).to_string());
+        writeln!(out, "{more} more; `-o json` lists all")?;
+    }
+    Ok(())
 }
 
 impl Render<Dmq> for TopicWriters {

@@ -295,6 +295,6 @@ pub(super) fn stop_check<'a>(overview: &'a Value, process: &str) -> Option<&'a V
 }
 
 pub(super) fn can_stop(overview: &Value, process: &str) -> String {
-    let answer = stop_check(overview, process).and_then(|check| check.get("canStop")?.as_bool());
-    answer.map_or("-", |is_safe| if is_safe { "yes" } else { "no" }).to_owned()
+    let answer = stop_check(overview, process).and_then(|check| check.get("answer")?.as_str());
+    answer.unwrap_or("-").to_lowercase().replace('_', " ")
 }

@@ -7,11 +7,12 @@ use super::{
     ConsumerGroupDescribe, ConsumerGroupDescribeReply, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply,
     ConvertToShareGroup, ConvertToShareGroupReply, DeleteConvertedOffsets, DeleteConvertedOffsetsReply,
     DeleteGroup, DeleteGroupReply, DescribeGroup, DescribeGroupReply, Heartbeat, HeartbeatReply, JoinGroup,
-    JoinGroupReply, LeaveGroup, LeaveGroupReply, ListGroups, ListGroupsReply, OffsetCommit,
-    OffsetCommitReply, OffsetDelete, OffsetDeleteReply, OffsetFetch, OffsetFetchReply, ShareGroupDescribe,
-    ShareGroupDescribeReply, ShareGroupHeartbeat, ShareGroupHeartbeatReply, StreamsGroupDescribe,
-    StreamsGroupDescribeReply, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsTopicsCreated,
-    StreamsTopicsCreatedReply, SyncGroup, SyncGroupReply, TxnOffsetCommit, TxnOffsetCommitReply,
+    JoinGroupReply, LeaveGroup, LeaveGroupReply, ListDepartures, ListDeparturesReply, ListGroups,
+    ListGroupsReply, OffsetCommit, OffsetCommitReply, OffsetDelete, OffsetDeleteReply, OffsetFetch,
+    OffsetFetchReply, RecordSkip, RecordSkipReply, ShareGroupDescribe, ShareGroupDescribeReply,
+    ShareGroupHeartbeat, ShareGroupHeartbeatReply, StreamsGroupDescribe, StreamsGroupDescribeReply,
+    StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsTopicsCreated, StreamsTopicsCreatedReply,
+    SyncGroup, SyncGroupReply, TxnOffsetCommit, TxnOffsetCommitReply,
 };
 
 calls! {
@@ -37,4 +38,6 @@ calls! {
     StreamsGroupDescribe => StreamsGroupDescribeReply,
     StreamsTopicsCreated => StreamsTopicsCreatedReply,
     CollectGroupStats => CollectGroupStatsReply,
+    ListDepartures => ListDeparturesReply,
+    RecordSkip => RecordSkipReply,
 }

@@ -31,6 +31,8 @@ pub struct GroupStats {
     pub unused_since_ms: Option<i64>,
     /// The state of a streams group. `None` for other group types.
     pub streams_state: Option<GroupState>,
+    /// When the group last skipped deleted records, in ms since 1970. Requires `with_offsets`.
+    pub skipped_at_ms: Option<i64>,
 }
 
 /// An offset of a partition.

@@ -10,6 +10,7 @@ mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod delete_group;
 mod describe_group;
+mod evidence;
 mod heartbeat;
 mod join_group;
 mod leave_group;
@@ -37,6 +38,7 @@ pub use consumer_group_heartbeat::{
 };
 pub use delete_group::{DeleteGroup, DeleteGroupReply};
 pub use describe_group::{DescribeGroup, DescribeGroupReply, GroupDescription, MemberDescription};
+pub use evidence::{ListDepartures, ListDeparturesReply, RecordSkip, RecordSkipReply};
 pub use heartbeat::{Heartbeat, HeartbeatReply};
 pub use join_group::{JoinGroup, JoinGroupReply, JoinRejection, JoinedGeneration, JoinedMember, Protocol};
 pub use leave_group::{LeaveGroup, LeaveGroupReply, LeaveResult, LeavingMember};

@@ -4,19 +4,30 @@ use common::Now;
 
 use super::Coordinator;
 use crate::{
-    Decision, GroupError,
+    Decision, GroupError, GroupId, MemberId,
     api::{
         CollectGroupStats, CollectGroupStatsReply, ConsumerGroupDescribe, ConsumerGroupDescribeReply,
         DeleteGroup, DeleteGroupReply, DescribeGroup, DescribeGroupReply, GroupStats, ListGroups,
         ListGroupsReply,
     },
     group::Group,
+    timers::Timer,
 };
 
 impl Coordinator {
     pub(super) fn describe_group(&self, request: &DescribeGroup, now: Now) -> DescribeGroupReply {
         let group = self.groups.get(&request.group_id).ok_or(GroupError::GroupIdNotFound)?;
         Ok(group.describe(&self.topics, now))
+    }
+
+    /// Only classic members choose their session timeout, which can be half an hour.
+    pub(super) fn silences(&self, group_id: &GroupId, now: Now) -> Vec<(MemberId, i64, i32)> {
+        let Some(Group::Classic(group)) = self.groups.get(group_id) else { return Vec::new() };
+        let silences = group.session_timeouts().filter_map(|(id, timeout_ms)| {
+            let deadline_ms = self.timers.deadline(&Timer::Session(group_id.clone(), id.clone()))?;
+            Some((id.clone(), now.monotonic_ms - (deadline_ms - i64::from(timeout_ms)), timeout_ms))
+        });
+        silences.collect()
     }
 
     pub(super) fn describe_consumer_group(
@@ -54,6 +65,7 @@ impl Coordinator {
                 Group::Share(group) => group.unused_since_ms(),
                 Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => None,
             },
+            skipped_at_ms: request.with_offsets.then(|| self.offsets.last_skip_ms(group_id)).flatten(),
             streams_state: if let Group::Streams(group) = group { Some(group.state()) } else { None },
         });
         groups.collect()

@@ -10,6 +10,7 @@ use common::{
 use crate::{
     CoordinatorConfig, Decision, GroupId, Record, Reply, Request, Topics,
     context::Context,
+    departures::Departures,
     group::{ClassicGroup, Group},
     memory::GroupMemory,
     offsets::Offsets,
@@ -29,6 +30,7 @@ pub struct Coordinator {
     /// The pool for `groups` and `offsets`, shared with other coordinators.
     pub(super) memory: GroupMemory,
     pub(super) timers: Timers,
+    departures: Departures,
     /// The last group that was searched for expired offsets, while a search is in progress.
     pub(super) last_searched: Option<GroupId>,
 }
@@ -45,6 +47,7 @@ impl Coordinator {
             offsets: Offsets::new(&memory.pool),
             memory,
             timers: Timers::default(),
+            departures: Departures::default(),
             last_searched: None,
         }
     }
@@ -103,6 +106,13 @@ impl Coordinator {
             Request::ListGroups(request) => Some(Reply::ListGroups(self.list_groups(&request))),
             Request::CollectGroupStats(request) => {
                 Some(Reply::CollectGroupStats(self.collect_group_stats(&request)))
+            }
+            Request::ListDepartures(request) => Some(Reply::ListDepartures(Ok((
+                self.departures.of_group(&request.group_id, now),
+                self.silences(&request.group_id, now),
+            )))),
+            Request::RecordSkip(request) => {
+                Some(Reply::RecordSkip(self.offsets.record_skip(out, request, now)))
             }
             Request::DeleteGroup(request) => Some(Reply::DeleteGroup(self.delete_group(out, &request, now))),
             Request::ConsumerGroupHeartbeat(request) => {
@@ -164,6 +174,7 @@ impl Coordinator {
             topics_version: self.topics_version,
             memory: &self.memory,
             timers: &mut self.timers,
+            departures: &mut self.departures,
             decision,
         };
         (&mut self.groups, &mut self.offsets, ctx)
@@ -199,5 +210,6 @@ impl Coordinator {
             None => {}
         }
         self.groups.remove(group_id);
+        self.departures.forget(group_id);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use common::Now;
+use common::{DepartureReason, Now};
 
 use super::Coordinator;
 use crate::{Decision, GroupId, group::Group, timers::Timer};
@@ -67,11 +67,11 @@ impl Coordinator {
             (Some((Group::Consumer(group), mut ctx)), Timer::Step(_, member_id)) => {
                 group.step_timed_out(&mut ctx, member_id);
             }
-            (
-                Some((Group::Streams(group), mut ctx)),
-                Timer::Session(_, member_id) | Timer::Step(_, member_id),
-            ) => {
-                group.timed_out(&mut ctx, member_id);
+            (Some((Group::Streams(group), mut ctx)), Timer::Session(_, member_id)) => {
+                group.timed_out(&mut ctx, member_id, DepartureReason::SessionTimeout);
+            }
+            (Some((Group::Streams(group), mut ctx)), Timer::Step(_, member_id)) => {
+                group.timed_out(&mut ctx, member_id, DepartureReason::RebalanceTimeout);
             }
             (Some((Group::Streams(group), mut ctx)), Timer::Assignment(_)) => {
                 group.assignment_timer_fired(&mut ctx);

@@ -1,11 +1,16 @@
 //! OffsetCommit and TxnOffsetCommit, after the group has accepted the request.
 
+use common::Now;
+
 use super::store::Offsets;
 use crate::{
-    GroupError, GroupId, Record, Transaction,
-    api::{CommittedPartition, CommittedTopic, OffsetCommitPartition, OffsetCommitTopic},
+    Decision, GroupError, GroupId, Record, Transaction,
+    api::{
+        CommittedPartition, CommittedTopic, OffsetCommitPartition, OffsetCommitTopic, RecordSkip,
+        RecordSkipReply,
+    },
     context::Context,
-    records::OffsetCommitValue,
+    records::{OffsetCommitValue, SkippedRecords},
 };
 
 /// Options of a commit.
@@ -45,7 +50,10 @@ impl Offsets {
                             topic.topic_id,
                         );
                     }
+                    let previous = self.get(group_id, &topic.name, partition).map(|it| &it.value);
+                    let previous = previous.filter(|it| it.topic_id == topic.topic_id);
                     let value = OffsetCommitValue {
+                        skipped: previous.map(|it| it.skipped).unwrap_or_default(),
                         offset: requested.offset,
                         leader_epoch: requested.leader_epoch,
                         metadata: requested.metadata,
@@ -64,6 +72,32 @@ impl Offsets {
             results.push(CommittedTopic { name: topic.name, partitions });
         }
         results
+    }
+
+    /// Writes the committed offset again, with more skipped records.
+    pub(crate) fn record_skip(
+        &mut self,
+        decision: &mut Decision,
+        skip: RecordSkip,
+        now: Now,
+    ) -> RecordSkipReply {
+        let RecordSkip { group_id, topic, partition, records } = skip;
+        // The later record would win, and undo the offset of the transaction.
+        if self.transactions.is_pending(&group_id, &topic, partition) {
+            return Err(GroupError::UnstableOffsetCommit);
+        }
+        let mut value =
+            self.get(&group_id, &topic, partition).ok_or(GroupError::GroupIdNotFound)?.value.clone();
+        value.skipped =
+            SkippedRecords { count: value.skipped.count.saturating_add(records), at_ms: now.unix_ms };
+        self.apply(group_id.clone(), topic.clone(), partition, Some(value.clone()));
+        decision.records.push(Record::OffsetCommit { group_id, topic, partition, value: Some(value) });
+        Ok(())
+    }
+
+    pub(crate) fn last_skip_ms(&self, group_id: &GroupId) -> Option<i64> {
+        let skips = self.entries(group_id).map(|(_, _, entry)| entry.value.skipped);
+        skips.filter(|it| it.count > 0).map(|it| it.at_ms).max()
     }
 
     fn write(&mut self, ctx: &mut Context<'_>, record: Record, transaction: Option<Transaction>) {

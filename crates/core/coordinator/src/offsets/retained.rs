@@ -170,6 +170,7 @@ mod tests {
             topic: topic.clone(),
             partition: 0,
             value: Some(OffsetCommitValue {
+                skipped: Default::default(),
                 offset: Offset(offset),
                 leader_epoch: Default::default(),
                 metadata: Default::default(),

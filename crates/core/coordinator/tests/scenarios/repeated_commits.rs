@@ -1,9 +1,10 @@
 //! The time since which a committed offset has not changed. It shows that a member is stuck.
+//! A record of skipped records also repeats the offset.
 
 use common::{Offset, TopicName};
 use coordinator::{
-    CoordinatorConfig,
-    api::{OffsetCommit, OffsetCommitPartition, OffsetCommitTopic, OffsetFetch},
+    CoordinatorConfig, GroupError, ProducerId, Transaction,
+    api::{OffsetCommit, OffsetCommitPartition, OffsetCommitTopic, OffsetFetch, RecordSkip, TxnOffsetCommit},
 };
 
 use crate::support::{Harness, START_UNIX_MS};
@@ -39,4 +40,37 @@ fn only_another_offset_counts_as_a_change() {
     assert_eq!(commit(&mut harness, 7), (5_000, 0));
     harness.wait(5_000);
     assert_eq!(commit(&mut harness, 8), (10_000, 10_000));
+}
+
+#[test]
+fn a_record_of_skipped_records_does_not_undo_a_transaction() {
+    let mut harness = Harness::new(CoordinatorConfig::default());
+    commit(&mut harness, 7);
+    let topic = TopicName::new("t").unwrap();
+    let transaction = Transaction { producer_id: ProducerId(1), producer_epoch: 0 };
+    let offset =
+        OffsetCommitPartition { partition: 0, offset: Offset(9), leader_epoch: -1, metadata: String::new() };
+    let request = TxnOffsetCommit {
+        group_id: "g".into(),
+        transaction,
+        member_id: "".into(),
+        group_instance_id: None,
+        generation_id_or_member_epoch: -1,
+        topics: vec![OffsetCommitTopic { name: topic.clone(), topic_id: None, partitions: vec![offset] }],
+    };
+    harness.ask(request).unwrap();
+    let skip = RecordSkip { group_id: "g".into(), topic, partition: 0, records: 5 };
+    assert_eq!(harness.ask(skip.clone()), Err(GroupError::UnstableOffsetCommit));
+    harness.end(transaction, true);
+    harness.ask(skip).unwrap();
+    harness.fail_over();
+    let all = OffsetFetch {
+        group_id: "g".into(),
+        member_id: None,
+        member_epoch: -1,
+        topics: None,
+        require_stable: true,
+    };
+    let value = harness.ask(all).unwrap().remove(0).partitions.remove(0).result.unwrap().unwrap();
+    assert_eq!((value.offset, value.skipped.count), (Offset(9), 5));
 }

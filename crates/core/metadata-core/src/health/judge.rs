@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Demotion, DemotionCause, Impairment};
+use serde::{Deserialize, Serialize};
 use settings::broker_config::BROKER_DEMOTION;
+use utoipa::ToSchema;
 
 use super::{
     HealthReport, ListenerProbe,
@@ -54,6 +56,16 @@ pub struct Judgement {
     pub is_overloaded: bool,
 }
 
+/// Whether a broker has a symptom now.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerCondition {
+    /// The evidence of the symptom. Absent if there is none.
+    pub symptom: Option<String>,
+    /// The time for which the broker has had symptoms, or has had none.
+    pub for_ms: u64,
+}
+
 #[derive(Debug, Default)]
 struct Case {
     /// The latest report, with its time.
@@ -65,6 +77,8 @@ struct Case {
     listeners: Option<Vec<ListenerProbe>>,
     /// The latest run of symptoms.
     episode: Option<Episode>,
+    /// The evidence of the latest symptom.
+    evidence: String,
     /// The time at which this judge first saw the current demotion.
     demoted_since_ms: Option<u64>,
     /// The last time at which the symptom had the cause of the current demotion.
@@ -130,6 +144,21 @@ impl HealthJudge {
         })
     }
 
+    /// Returns `None` for a broker that is neither demoted nor has a symptom, and without recent
+    /// reports.
+    pub fn condition(&self, now_ms: u64, broker: &Broker) -> Option<BrokerCondition> {
+        let case = self.case(broker)?;
+        if let Some(episode) = case.episode.filter(|it| now_ms <= it.last_ms + self.session_ms) {
+            let symptom = Some(case.evidence.clone()).filter(|it| !it.is_empty())?;
+            return Some(BrokerCondition {
+                symptom: Some(symptom),
+                for_ms: now_ms.saturating_sub(episode.first_ms),
+            });
+        }
+        (broker.demotion.is_some() && self.is_repaired(now_ms, case))
+            .then(|| BrokerCondition { symptom: None, for_ms: case.good_for_ms(now_ms) })
+    }
+
     /// Compares the latest reports. Call this at least once a second.
     pub fn judge(&mut self, now_ms: u64, state: &State) -> Judgement {
         self.cases.retain(|(id, epoch), _| state.broker(*id).is_some_and(|it| it.broker_epoch == *epoch));
@@ -175,9 +204,8 @@ impl HealthJudge {
                     }
             };
             let demotion = match symptom.filter(is_decisive) {
-                Some(Symptom { cause, evidence }) => {
-                    let evidence =
-                        evidence.chars().filter(|it| !it.is_control()).take(EVIDENCE_CHARS_MAX).collect();
+                Some(Symptom { cause, .. }) => {
+                    let evidence = case.evidence.clone();
                     let probation_ms =
                         current.map_or_else(|| case.next_probation_ms(now_ms), |it| it.probation_ms);
                     Some(Demotion { cause: *cause, evidence, probation_ms, report_only })
@@ -230,7 +258,8 @@ impl HealthJudge {
 
 impl Case {
     fn update(&mut self, now_ms: u64, broker: &Broker, symptom: Option<&Symptom>, gap_max_ms: u64) {
-        if let Some(&Symptom { cause, .. }) = symptom {
+        if let Some(&Symptom { cause, ref evidence }) = symptom {
+            self.evidence = evidence.chars().filter(|it| !it.is_control()).take(EVIDENCE_CHARS_MAX).collect();
             let continued = self.episode.filter(|it| {
                 now_ms <= it.last_ms + gap_max_ms && it.cause.impairment() >= cause.impairment()
             });

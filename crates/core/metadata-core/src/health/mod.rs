@@ -14,5 +14,5 @@ mod symptoms;
 #[cfg(test)]
 mod tests;
 
-pub use judge::{HealthJudge, Judgement};
+pub use judge::{BrokerCondition, HealthJudge, Judgement};
 pub use report::{DiskReport, HealthReport, LinkReport, ListenerProbe, ProcessReport};

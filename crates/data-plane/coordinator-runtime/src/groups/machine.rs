@@ -150,6 +150,7 @@ impl StateMachine for GroupMachine {
             | Request::DescribeGroup(_)
             | Request::ListGroups(_)
             | Request::CollectGroupStats(_)
+            | Request::ListDepartures(_)
             | Request::ConsumerGroupDescribe(_)
             | Request::ShareGroupDescribe(_)
             | Request::StreamsGroupDescribe(_) => true,
@@ -160,6 +161,7 @@ impl StateMachine for GroupMachine {
             | Request::TxnOffsetCommit(_)
             | Request::OffsetDelete(_)
             | Request::DeleteGroup(_)
+            | Request::RecordSkip(_)
             | Request::ConsumerGroupHeartbeat(_)
             | Request::ShareGroupHeartbeat(_)
             | Request::StreamsGroupHeartbeat(_)

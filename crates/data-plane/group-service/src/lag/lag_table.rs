@@ -134,7 +134,19 @@ impl LagTable {
         Lag { bounds, records: Some(records), ms, is_estimate: exact.is_none() }
     }
 
-    async fn query_bounds(service: &GroupService, groups: &[GroupProgress]) -> Self {
+    /// Whether the table has the bounds of each partition of a group that exists and has a leader.
+    pub(crate) fn covers(&self, service: &GroupService, group: &GroupProgress) -> bool {
+        let has_leader = |position: Position<'_>| {
+            let index = usize::try_from(position.partition).ok()?;
+            service.image.read(|state| state.topic(position.topic)?.partitions.get(index)?.leader)
+        };
+        group
+            .positions()
+            .all(|position| self.lag_of(position).bounds.is_some() || has_leader(position).is_none())
+    }
+
+    /// Measures only the lag in records.
+    pub(crate) async fn query_bounds(service: &GroupService, groups: &[GroupProgress]) -> Self {
         let mut distinct = BTreeSet::new();
         for group in groups {
             distinct.extend(group.positions().map(|position| (position.topic, position.partition)));

@@ -1,6 +1,7 @@
 //! The time lag of a group: the age of its first unread record.
 
 use common::Offset;
+use explain::groups::LAG_MS_MAX;
 use http_api::records::RequestedFormat;
 use kafka_client::TopicPartition;
 use record_service::{PageQuery, convert::ConvertedPage};
@@ -17,10 +18,19 @@ pub(crate) async fn read_age(
 ) -> Option<i64> {
     let _turn = service.records.page_turns.lag.take(&current_client().0).await;
     let topic = service.image.read(|state| state.topic(&partition.topic).cloned())?;
-    let query = PageQuery::single(&topic, partition.partition, Offset(from), RequestedFormat::Auto);
-    let page = service.records.read_page(query).await.ok()?;
+    let query = || PageQuery::single(&topic, partition.partition, Offset(from), RequestedFormat::Auto);
+    let page = service.records.read_page(query()).await.ok()?;
     let now_ms = service.partitions.services().wall_clock().now().ms;
-    age_of_first(&page, Offset(end), now_ms)
+    let age_ms = age_of_first(&page, Offset(end), now_ms)?;
+    if age_ms <= LAG_MS_MAX {
+        return Some(age_ms);
+    }
+    // Consumers do not commit past aborted records at the end of a log.
+    drop(page);
+    let query = PageQuery { isolation: replica::Isolation::ReadCommitted, ..query() };
+    let committed = service.records.read_page(query).await;
+    let is_aborted = committed.is_ok_and(|page| page.records.is_empty() && page.next >= Offset(end));
+    Some(if is_aborted { 0 } else { age_ms })
 }
 
 /// Returns the age of the first record in ms, or `None` if the record has no timestamp.

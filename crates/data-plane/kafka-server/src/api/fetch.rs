@@ -444,6 +444,16 @@ impl Fetch {
         partition.preferred_replica(&self.rack, from, |id| self.in_rack.contains(&id).then_some(&*self.rack))
     }
 
+    fn note_out_of_range(&self, partition: &Partition, error: &PartitionError) {
+        let PartitionError::OffsetOutOfRange { offset, range } = error else { return };
+        let (context, name) = (&self.context, partition.name());
+        context.note_error(error.code(), name.topic.as_str(), &error.to_string());
+        if *offset < range.start && !context.is_from_broker() {
+            let place = (name.topic.as_str(), name.partition.0);
+            context.server.activity.usage.note_missed(context.client_id(), place, offset.0, range.start.0);
+        }
+    }
+
     async fn read_partition(
         &self,
         partition: &Arc<Partition>,
@@ -456,7 +466,8 @@ impl Fetch {
         let preferred = self.preferred_replica(partition, from);
         let reader = self.reader(requested);
         let mark = partition.commit_mark();
-        let planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await?;
+        let planned = partition.plan_client_read(reader, from, bytes_max, self.context.arrived).await;
+        let planned = planned.inspect_err(|error| self.note_out_of_range(partition, error))?;
         let offsets = planned.offsets.clone();
         result.urgent |= offsets.diverged.is_some() || preferred.is_some();
         let is_first = result.bytes == 0;

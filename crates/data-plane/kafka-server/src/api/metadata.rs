@@ -115,6 +115,15 @@ async fn handle(context: Arc<RequestContext>, request: MetadataRequest) -> Metad
             ..MetadataResponse::default()
         }
     });
+    if let Some(topic) =
+        response.topics.iter().find(|it| it.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+    {
+        context.note_error(
+            topic.error_code,
+            topic.name.as_deref().unwrap_or_default(),
+            "the topic does not exist",
+        );
+    }
     if context.version() < OFFLINE_REPLICAS_SINCE {
         remove_offline_replicas(&mut response);
     }

@@ -190,6 +190,7 @@ async fn finish(
     acks: Option<Acks>,
 ) -> RequestOutcome {
     let span = if pending.is_empty() { None } else { spans::start_part("wait for replicas") };
+    let has_waited = !pending.is_empty();
     for PendingPartition { topic_index, partition_index, partition, mut ack } in pending {
         // Most acknowledgements arrive together with the first one, and need no timer.
         let result = match ack.try_recv() {
@@ -210,12 +211,19 @@ async fn finish(
         }
     }
     drop(span);
+    if has_waited {
+        context.server.activity.write_times.add(context.arrived);
+    }
     let partitions = || response.responses.iter().flat_map(|topic| &topic.partition_responses);
     let failures = partitions().filter(|partition| !partition.error_code.is_none()).count();
     context.server.metrics.produce_requests.inc_by(partitions().count() as u64);
     context.server.metrics.failed_produce.inc_by(failures as u64);
+    if failures > 0 {
+        note_error(&context, &response);
+    }
     if acks == Some(Acks::None) {
         context.server.metrics.request(context.header.key.name(), context.arrived.elapsed());
+        context.record_usage(0, partitions().map(|it| it.error_code).find(|code| !code.is_none()));
         return match partitions().find(|partition| !partition.error_code.is_none()) {
             Some(failed) => {
                 RequestOutcome::Close(format!("a request with acks=0 failed: {}", failed.error_code))
@@ -227,6 +235,19 @@ async fn finish(
         add_leaders(&context, &mut response);
     }
     context.respond(response)
+}
+
+/// Names the first topic that has refused a batch, other than for a change of its leader.
+fn note_error(context: &RequestContext, response: &ProduceResponse) {
+    for topic in &response.responses {
+        let mut failed = topic.partition_responses.iter().filter(|it| !it.error_code.is_none());
+        let Some(partition) = failed.find(|it| !needs_new_leader(it.error_code)) else { continue };
+        let requested = TopicRef::new(context.version() >= TOPIC_IDS_SINCE, &topic.name, topic.topic_id);
+        let name =
+            context.server.image.read(|state| requested.find(state).map(|it| it.topic_name.to_string()));
+        let message = partition.error_message.as_deref().unwrap_or_default();
+        return context.note_error(partition.error_code, name.as_deref().unwrap_or(&topic.name), message);
+    }
 }
 
 type AppendResult = (PartitionProduceResponse, Option<(Arc<Partition>, PendingAck)>);

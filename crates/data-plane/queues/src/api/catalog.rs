@@ -16,7 +16,7 @@ use http_api::{
 use jobs::{DescribeQueue, ListQueues, PutQueue, QueueChanges, QueueDescription};
 use record_service::holds;
 use settings::topic_config::is_read_only;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::{
     QueueService,
@@ -27,6 +27,8 @@ use crate::{
     problems::{check_range, invalid, unknown_queue},
     requests,
 };
+
+const PROBLEMS_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// Queues in the order of their names.
 pub type QueuePage = Page<QueueInfo, TopicName>;
@@ -76,6 +78,19 @@ pub async fn find_queues(
     // The broker that forwarded the request retries it.
     let retry_time = if of_all_brokers { COORDINATOR_TIMEOUT } else { Duration::ZERO };
     retry_until(Instant::now() + retry_time, || request_queues(service, after, of_all_brokers)).await
+}
+
+/// Returns the problems of the queues that this broker owns, longest wait first. Readiness checks
+/// report the owners that do not respond.
+pub async fn find_problems(service: &QueueService) -> Vec<explain::Problem> {
+    let queues = timeout(PROBLEMS_TIMEOUT, service.queues.call_available(&ListQueues::ALL)).await;
+    let waiting = queues.unwrap_or_default().into_iter().flatten().filter(|it| it.ready_since_ms.is_some());
+    let now_ms = runtime::clock::unix_ms();
+    let problems =
+        waiting.filter_map(|it| explain::queues::problem(&queue_info(it, service.broker_id), now_ms));
+    let mut problems: Vec<_> = problems.collect();
+    problems.sort_by_key(|problem| std::cmp::Reverse(problem.value));
+    problems
 }
 
 async fn request_queues(

@@ -12,7 +12,9 @@ impl Cleaner {
         let now_ms = partition.services.now().wall.confirmed_ms();
         partition.load_write_times();
         let mut state = partition.peek();
-        state.running().ok()?.replica.as_leader()?;
+        let running = state.running().ok()?;
+        running.replica.as_leader()?;
+        let has_closed_segments = running.log.segment_count() > 1;
         let facts = self.retention_facts(partition, &mut state, now_ms)?;
         let log_start = facts.log_start;
         if facts.tier.log_start(log_start) >= facts.high_watermark {
@@ -32,6 +34,11 @@ impl Cleaner {
             (_, KeptBecause::HoldsUnknown) if !has_expired && !is_tiered => {
                 KeptBecause::NotExpired.to_string()
             }
+            (_, KeptBecause::Policy) if !has_closed_segments && !is_tiered => format!(
+                "all records of {} are in the active segment, which is compacted only after it has reached \
+                 `segment.ms` or `segment.bytes`",
+                partition.name().topic
+            ),
             (_, KeptBecause::Policy) => {
                 let common::Partition { isr, replicas, .. } = &state.desired.metadata.partition;
                 match self.holds().limit(partition.name(), &state.desired, compaction).1 {
@@ -80,11 +87,16 @@ mod tests {
 
     #[test]
     fn a_compacted_topic_names_a_replica_outside_the_isr() {
-        let partition = leader(&SimDisk::new(), &[("cleanup.policy", "compact")]);
-        let batch = BatchBuilder::default().record(0, Some(b"key"), None).build(Offset(0));
-        partition.produce(batch.unwrap().into(), Acks::All).unwrap();
-        flush(&partition);
+        let partition = leader(&SimDisk::new(), &[("cleanup.policy", "compact"), ("segment.bytes", "1024")]);
+        let write = || {
+            let batch = BatchBuilder::default().record(0, Some(b"key"), Some(&[7; 600])).build(Offset(0));
+            partition.produce(batch.unwrap().into(), Acks::All).unwrap();
+            flush(&partition);
+        };
         let reason = || Cleaner::default().explain_kept(&partition).unwrap();
+        write();
+        assert!(reason().contains("in the active segment"), "{}", reason());
+        write();
         assert_eq!(reason(), KeptBecause::Policy.to_string());
         partition.lock().desired.metadata.partition.replicas.push(common::BrokerId(2));
         assert_eq!(reason(), KeptBecause::OtherReplicas.to_string());

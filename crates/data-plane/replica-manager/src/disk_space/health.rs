@@ -79,11 +79,13 @@ async fn describe_disk(dir: &LogDir, partitions: &Partitions) -> DiskStatus {
         Ok(space) => space,
         Err(error) => return DiskStatus { error: Some(error), ..status },
     };
+    let (_, check) = judge(space, partitions);
     let trend = partitions.services().disks.of(&dir.path).map(|disk| abort_if_poisoned(disk.trend.lock()));
     DiskStatus {
         device: Some(space.device),
         total_bytes: Some(space.total_bytes),
         free_bytes: Some(space.free_bytes),
+        shortage: check.degraded.then_some(check.detail),
         growth: trend.as_ref().and_then(|trend| trend.growth()),
         forecast: trend.and_then(|trend| trend.forecast()),
         ..status
@@ -96,10 +98,13 @@ async fn query(path: &Path) -> Result<DiskSpace, String> {
 }
 
 async fn disk_of(dir: &LogDir, partitions: &Partitions) -> (SpaceLevel, Check) {
-    let space = match query(&dir.path).await {
-        Ok(space) => space,
-        Err(reason) => return (SpaceLevel::Plenty, unknown(&reason)),
-    };
+    match query(&dir.path).await {
+        Ok(space) => judge(space, partitions),
+        Err(reason) => (SpaceLevel::Plenty, unknown(&reason)),
+    }
+}
+
+fn judge(space: DiskSpace, partitions: &Partitions) -> (SpaceLevel, Check) {
     let verdict = SpaceVerdict::decide(space, partitions.services().settings.min_free_bytes);
     let (unit, free, total, supply) = if verdict.inodes.level() > verdict.bytes.level() {
         (SpaceUnit::Inodes, space.free_inodes, space.total_inodes, verdict.inodes)

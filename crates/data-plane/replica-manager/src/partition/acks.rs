@@ -19,7 +19,19 @@ pub type PendingAck = oneshot::Receiver<AckResult>;
 #[derive(Debug, Default)]
 pub(crate) struct AckQueue {
     /// Sorted by the offset that the log or the high watermark must reach.
-    entries: [VecDeque<(Offset, oneshot::Sender<AckResult>)>; 2],
+    entries: [VecDeque<Entry>; 2],
+    /// The oldest write that is still not durable, although its producer has stopped waiting.
+    abandoned: Option<(AckCondition, WaitingWrite)>,
+}
+
+type Entry = (WaitingWrite, oneshot::Sender<AckResult>);
+
+/// A write that ends before the offset `end`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct WaitingWrite {
+    pub(crate) end: Offset,
+    /// On the monotonic clock.
+    pub(crate) since_ms: i64,
 }
 
 /// The position that an entry waits for.
@@ -33,19 +45,20 @@ pub(crate) enum AckCondition {
 
 impl AckQueue {
     /// Adds a producer that waits until everything below `end` is durable.
-    pub(crate) fn add(&mut self, condition: AckCondition, end: Offset) -> PendingAck {
+    pub(crate) fn add(&mut self, condition: AckCondition, end: Offset, now_ms: i64) -> PendingAck {
         let (sender, receiver) = oneshot::channel();
         let queue = self.of(condition);
         // Only a retry does not belong at the end.
-        let index = queue.iter().rposition(|(earlier, _)| *earlier <= end).map_or(0, |it| it + 1);
-        queue.insert(index, (end, sender));
+        let index = queue.iter().rposition(|(earlier, _)| earlier.end <= end).map_or(0, |it| it + 1);
+        queue.insert(index, (WaitingWrite { end, since_ms: now_ms }, sender));
         receiver
     }
 
     /// Completes all entries up to `reached`.
     pub(crate) fn complete(&mut self, condition: AckCondition, reached: Offset) {
+        self.abandoned.take_if(|(awaited, write)| *awaited == condition && write.end <= reached);
         let queue = self.of(condition);
-        while let Some((_, sender)) = queue.pop_front_if(|(end, _)| *end <= reached) {
+        while let Some((_, sender)) = queue.pop_front_if(|(write, _)| write.end <= reached) {
             // The producer may have disconnected.
             let _ = sender.send(Ok(()));
         }
@@ -53,6 +66,7 @@ impl AckQueue {
 
     /// Fails all entries with this error.
     pub(crate) fn fail(&mut self, error: &PartitionError) {
+        self.abandoned = None;
         for (_, sender) in self.entries.iter_mut().flat_map(std::mem::take) {
             let _ = sender.send(Err(error.clone()));
         }
@@ -60,10 +74,18 @@ impl AckQueue {
 
     /// Removes the entries of producers that stopped waiting.
     pub(crate) fn remove_abandoned(&mut self) {
+        self.abandoned = self.oldest();
         for queue in &mut self.entries {
             queue.retain(|(_, sender)| !sender.is_closed());
             queue.shrink_to(2 * queue.len());
         }
+    }
+
+    /// Returns the write that has waited longest. Timeouts of producers do not reset its age.
+    pub(crate) fn oldest(&self) -> Option<(AckCondition, WaitingWrite)> {
+        let queues = [AckCondition::LocalLog, AckCondition::HighWatermark].into_iter().zip(&self.entries);
+        let first = queues.filter_map(|(condition, queue)| Some((condition, queue.front()?.0)));
+        self.abandoned.into_iter().chain(first).min_by_key(|(_, write)| write.since_ms)
     }
 
     /// Returns the number of entries.
@@ -71,7 +93,7 @@ impl AckQueue {
         self.entries.iter().map(VecDeque::len).sum()
     }
 
-    fn of(&mut self, condition: AckCondition) -> &mut VecDeque<(Offset, oneshot::Sender<AckResult>)> {
+    fn of(&mut self, condition: AckCondition) -> &mut VecDeque<Entry> {
         let [local_log, high_watermark] = &mut self.entries;
         match condition {
             AckCondition::LocalLog => local_log,
@@ -88,7 +110,7 @@ mod tests {
     fn producers_are_acknowledged_once_and_in_order() {
         let mut queue = AckQueue::default();
         let mut acks: Vec<PendingAck> =
-            [5, 3, 5, 9].map(|end| queue.add(AckCondition::HighWatermark, Offset(end))).into();
+            [5, 3, 5, 9].map(|end| queue.add(AckCondition::HighWatermark, Offset(end), 0)).into();
         queue.complete(AckCondition::LocalLog, Offset(100));
         assert_eq!(queue.len(), 4);
         queue.complete(AckCondition::HighWatermark, Offset(5));
@@ -104,9 +126,12 @@ mod tests {
     #[test]
     fn producers_that_stopped_waiting_are_removed() {
         let mut queue = AckQueue::default();
-        drop(queue.add(AckCondition::LocalLog, Offset(1)));
-        let _stays = queue.add(AckCondition::LocalLog, Offset(1));
+        drop(queue.add(AckCondition::LocalLog, Offset(1), 10));
+        let _stays = queue.add(AckCondition::LocalLog, Offset(2), 20);
         queue.remove_abandoned();
-        assert_eq!(queue.len(), 1);
+        let since_ms = |queue: &AckQueue| queue.oldest().map(|(_, write)| write.since_ms);
+        assert_eq!((queue.len(), since_ms(&queue)), (1, Some(10)));
+        queue.complete(AckCondition::LocalLog, Offset(1));
+        assert_eq!(since_ms(&queue), Some(20));
     }
 }

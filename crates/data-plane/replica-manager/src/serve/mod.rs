@@ -17,3 +17,4 @@ pub(crate) mod produce;
 mod retry_read;
 pub(crate) mod schemas;
 mod transactions;
+mod waiting_writes;

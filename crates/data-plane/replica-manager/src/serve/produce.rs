@@ -142,7 +142,7 @@ impl Partition {
             checked.map_err(RejectedBatch::from)?;
         }
         // Added before the lock is released, because a flush thread could complete it at once.
-        let ack = condition.map(|condition| state.acks.add(condition, end));
+        let ack = condition.map(|condition| state.acks.add(condition, end, now.monotonic_ms));
         self.handle_append(&mut state);
         Ok(ProducedBatch { appended, leader_epoch, log_start, ack })
     }

@@ -114,7 +114,7 @@ impl Partition {
         let log_end = log.log_end();
         let end = appended.map_or(log_end, |appended| appended.last_offset + 1);
         let condition = ack_condition(log, leader, Acks::All, end);
-        let ack = condition.map(|condition| state.acks.add(condition, end));
+        let ack = condition.map(|condition| state.acks.add(condition, end, now.monotonic_ms));
         if marker.result == record_batch::TransactionResult::Abort {
             let Running { log, producers, .. } = state.running()?;
             producers.update_aborted(&self.services.producers, log, Some(marker.producer));

@@ -28,7 +28,7 @@ const SICK: u16 = 103;
 const FOREVER_MS: u64 = 3_600_000;
 
 /// Starts three brokers that each lead a partition of `orders`, and writes to it for a while.
-async fn start(cluster: &SimCluster) -> RecordWorkload {
+pub(crate) async fn start(cluster: &SimCluster) -> RecordWorkload {
     cluster.start_brokers(&BROKERS, &[]).await;
     write(cluster).await
 }

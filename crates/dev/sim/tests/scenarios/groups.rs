@@ -31,7 +31,7 @@ use crate::support::{
 impl Client {
     /// Sends a join request for the group `g`. A new member first requests its id. Returns the
     /// member id without waiting for the response to the join request.
-    async fn start_join(&mut self, member_id: &str) -> String {
+    pub(crate) async fn start_join(&mut self, member_id: &str) -> String {
         let mut request = join(member_id);
         if member_id.is_empty() {
             let first = self.call(9, &request).await;
@@ -42,13 +42,13 @@ impl Client {
         request.member_id
     }
 
-    async fn finish_join(&mut self) -> JoinGroupResponse {
+    pub(crate) async fn finish_join(&mut self) -> JoinGroupResponse {
         let response = self.receive::<JoinGroupRequest>(9).await.1;
         assert_eq!(response.error_code, ErrorCode::NONE);
         response
     }
 
-    async fn commit(&mut self, version: i16, commit: &OffsetCommitRequest) -> ErrorCode {
+    pub(crate) async fn commit(&mut self, version: i16, commit: &OffsetCommitRequest) -> ErrorCode {
         self.call(version, commit).await.topics[0].partitions[0].error_code
     }
 
@@ -66,7 +66,7 @@ impl Client {
     }
 }
 
-fn join(member_id: &str) -> JoinGroupRequest {
+pub(crate) fn join(member_id: &str) -> JoinGroupRequest {
     let protocol = JoinGroupRequestProtocol { name: "range".into(), metadata: Bytes::from_static(b"mine") };
     JoinGroupRequest {
         group_id: "g".into(),
@@ -79,7 +79,7 @@ fn join(member_id: &str) -> JoinGroupRequest {
     }
 }
 
-fn sync(joined: &JoinGroupResponse, shares: &[(&str, &'static str)]) -> SyncGroupRequest {
+pub(crate) fn sync(joined: &JoinGroupResponse, shares: &[(&str, &'static str)]) -> SyncGroupRequest {
     let share = |(member, share): &(&str, &'static str)| SyncGroupRequestAssignment {
         member_id: (*member).into(),
         assignment: Bytes::from_static(share.as_bytes()),
@@ -95,7 +95,7 @@ fn sync(joined: &JoinGroupResponse, shares: &[(&str, &'static str)]) -> SyncGrou
     }
 }
 
-fn heartbeat(joined: &JoinGroupResponse) -> HeartbeatRequest {
+pub(crate) fn heartbeat(joined: &JoinGroupResponse) -> HeartbeatRequest {
     HeartbeatRequest {
         group_id: "g".into(),
         generation_id: joined.generation_id,
@@ -106,7 +106,7 @@ fn heartbeat(joined: &JoinGroupResponse) -> HeartbeatRequest {
 
 /// A commit of an offset in partition 0 of `orders`. Without a member, the commit comes from
 /// outside the group.
-fn commit(group: &str, offset: i64, member: Option<&JoinGroupResponse>) -> OffsetCommitRequest {
+pub(crate) fn commit(group: &str, offset: i64, member: Option<&JoinGroupResponse>) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition {
         partition_index: 0,
         committed_offset: offset,

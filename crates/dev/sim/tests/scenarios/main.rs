@@ -15,6 +15,7 @@ mod cut_off;
 mod databases;
 mod dead_letters;
 mod deletions;
+mod diagnosis;
 mod gray_failures;
 mod group_reading;
 mod groups;

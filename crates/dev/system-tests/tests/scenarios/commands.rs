@@ -106,7 +106,7 @@ async fn clients_and_the_past(metadata: &str) {
     assert!(run(metadata, &["cluster", "clients"]).await.stdout.starts_with("CLIENT "));
     let diagnosis = run(metadata, &["doctor"]).await;
     assert!(
-        diagnosis.exit == 0 && diagnosis.stdout.contains("can use broker 101 at "),
+        diagnosis.exit == 0 && diagnosis.stdout.contains("can use listener PLAINTEXT at "),
         "{}",
         diagnosis.stdout
     );

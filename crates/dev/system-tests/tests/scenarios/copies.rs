@@ -207,7 +207,11 @@ async fn produce_names_the_lines_that_it_has_written() {
         let line = |n| if n == 3 { "x".repeat(bytes) + "\n" } else { format!("{n}\n") };
         std::fs::write(shell.directory().join("input"), (1..=300).map(line).collect::<String>()).unwrap();
         let error = refused(&shell, &format!("produce {topic} --file input"), 1).await;
-        let listed = error.split_once(&format!("to `{topic}`: line")).map_or("", |(_, lines)| lines);
+        let saved = error
+            .split_once("all are listed in ")
+            .map(|(_, path)| std::fs::read_to_string(path.trim()).unwrap());
+        let shown = error.split_once(&format!("to `{topic}`: line")).map_or("", |(_, lines)| lines);
+        let listed = saved.as_deref().map_or(shown, |all| all.trim_start_matches("line"));
         let ranges =
             listed.split([',', ' ', 's', '\n']).filter(|range| !range.is_empty()).flat_map(|range| {
                 let (first, last) = range.split_once('-').unwrap_or((range, range));

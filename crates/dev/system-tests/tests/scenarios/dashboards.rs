@@ -23,8 +23,11 @@ const PREFIXES: [&str; 3] = ["dmq_", "kafka_", "process_"];
 /// The labels that Prometheus adds to all metrics.
 const LABELS_OF_PROMETHEUS: [&str; 2] = ["instance", "job"];
 
-/// A metric that only processes with certificates have, and its label.
-const CERTIFICATE_METRIC: (&str, &str) = ("dmq_certificate_expires_seconds", "file");
+/// The metrics that a healthy cluster without certificates lacks, and their labels.
+const RARE_METRICS: [(&str, &[&str]); 2] = [
+    ("dmq_certificate_expires_seconds", &["file"]),
+    ("dmq_problem", &["kind", "subject", "level", "runbook"]),
+];
 
 /// The labels of each metric.
 type Labels = BTreeMap<String, BTreeSet<String>>;
@@ -106,7 +109,10 @@ fn queries() -> Vec<Query> {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let rules = rules["groups"][0]["rules"].as_array().unwrap().iter();
     let mut queries: Vec<Query> = rules
-        .map(|rule| Query { text: text(&rule["expr"]), template: rule["annotations"].to_string() })
+        .map(|rule| Query {
+            text: text(&rule["expr"]).replace("dmq:", "dmq_"),
+            template: rule["annotations"].to_string(),
+        })
         .collect();
     for file in std::fs::read_dir(directory.join("dashboards")).unwrap() {
         let dashboard = std::fs::read_to_string(file.unwrap().path()).unwrap();
@@ -122,8 +128,8 @@ fn queries() -> Vec<Query> {
 
 /// Returns the labels of all metrics of the cluster.
 async fn read_labels(http: &reqwest::Client, urls: &[String]) -> Labels {
-    let (name, label) = CERTIFICATE_METRIC;
-    let mut labels = Labels::from([(name.to_owned(), BTreeSet::from([label.to_owned()]))]);
+    let owned = |labels: &[&str]| labels.iter().map(|it| (*it).to_owned()).collect();
+    let mut labels = Labels::from(RARE_METRICS.map(|(name, labels)| (name.to_owned(), owned(labels))));
     for url in urls {
         for series in Scrape::fetch(http, url).await.series() {
             let (name, pairs) = series.split_once('{').unwrap_or((series, ""));

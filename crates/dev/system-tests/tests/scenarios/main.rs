@@ -66,6 +66,7 @@
 )]
 
 mod addresses;
+mod alerts;
 mod backups;
 mod browser;
 mod catch_up;

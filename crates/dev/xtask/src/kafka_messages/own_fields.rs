@@ -116,6 +116,19 @@ const OWN_FIELDS: &[(&str, &str, &str)] = &[
         r#"{"name": "ExpireTimestampMs", "type": "int64", "versions": "4+", "taggedVersions": "4+", "tag": 1001,
             "default": -1, "ignorable": true}"#,
     ),
+    // The records that were deleted before the group read them, and when it last skipped some.
+    (
+        "OffsetCommitValue",
+        "OffsetCommitValue",
+        r#"{"name": "SkippedRecords", "type": "int64", "versions": "4+", "taggedVersions": "4+", "tag": 1002,
+            "ignorable": true}"#,
+    ),
+    (
+        "OffsetCommitValue",
+        "OffsetCommitValue",
+        r#"{"name": "SkippedAtMs", "type": "int64", "versions": "4+", "taggedVersions": "4+", "tag": 1003,
+            "ignorable": true}"#,
+    ),
     // The last use of the newest transactional id that the partition has evicted.
     (
         "TransactionLogValue",

@@ -103,6 +103,13 @@ const REQUIREMENTS: &[Requirement] = &[
         prepare: || Ok(()),
     },
     Requirement {
+        name: "Prometheus",
+        tier: Tier::Full,
+        tests: "test(/_with_prometheus$/)",
+        packages: &[("prometheus", Program("promtool"))],
+        prepare: || Ok(()),
+    },
+    Requirement {
         name: "OpenSSL",
         tier: Tier::Standard,
         tests: "package(=transport) & test(/^tests::company_files::/)",

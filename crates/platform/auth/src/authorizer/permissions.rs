@@ -1,14 +1,14 @@
 //! [`Permissions`]: the permissions of a client.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc, Mutex, OnceLock, PoisonError,
     atomic::{AtomicU32, Ordering},
 };
 
 use access::{
     Acls, AllowedTopics, Gate, Operation, ResourceType, Subject, authorize, authorize_any,
     binding::CLUSTER_NAME,
-    gate::{self, Mode},
+    gate::{self, Denial, Mode},
     operations::{Create, Delete, Write},
 };
 use common::PrincipalName;
@@ -25,8 +25,16 @@ pub struct Permissions {
     subject: Arc<Subject>,
     login: Option<Arc<Login>>,
     cache: Arc<Mutex<PermissionCache>>,
-    /// For a single request: one bit for each operation whose denial has been recorded.
-    recorded: Option<Arc<AtomicU32>>,
+    /// Set for a single request.
+    recorded: Option<Arc<RequestDenials>>,
+}
+
+#[derive(Debug, Default)]
+struct RequestDenials {
+    /// One bit for each operation whose denial has been recorded.
+    operations: AtomicU32,
+    /// The first one that was enforced.
+    first: OnceLock<Denial>,
 }
 
 /// Data shared by all requests on a connection.
@@ -99,11 +107,14 @@ impl Permissions {
         drop(cache);
         for denial in denials {
             let bit = 1 << denial.operation.code();
-            if self.recorded.as_ref().is_none_or(|it| it.fetch_or(bit, Ordering::Relaxed) & bit == 0) {
+            let request = self.recorded.as_ref();
+            if request.is_none_or(|it| it.operations.fetch_or(bit, Ordering::Relaxed) & bit == 0) {
                 authorizer.record_denial(mode, &self.subject, &denial);
             }
             if mode == Mode::Report {
                 self.report(denial);
+            } else if let Some(request) = request {
+                request.first.get_or_init(|| denial);
             }
         }
         result
@@ -114,6 +125,11 @@ impl Permissions {
     #[must_use]
     pub fn for_request(&self) -> Self {
         Self { recorded: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// Returns the first permission that the request has lacked; see [`Self::for_request`].
+    pub fn first_denial(&self) -> Option<&Denial> {
+        self.recorded.as_ref()?.first.get()
     }
 
     /// Returns the class that the client's current ACLs give it in budgets. Records no denial.
@@ -327,10 +343,19 @@ impl Authorizer {
         } else {
             Subject::new(session.principal().clone(), session.address()).with_roles(session.roles())
         };
+        self.permissions_of(subject, session.login())
+    }
+
+    /// Returns the unlimited permissions of this process.
+    pub fn own_permissions(self: &Arc<Self>) -> Permissions {
+        self.permissions_of(Subject::system(), None)
+    }
+
+    fn permissions_of(self: &Arc<Self>, subject: Subject, login: Option<&Login>) -> Permissions {
         Permissions {
             authorizer: Arc::clone(self),
             subject: Arc::new(subject),
-            login: session.login().cloned().map(Arc::new),
+            login: login.cloned().map(Arc::new),
             cache: Arc::default(),
             recorded: None,
         }

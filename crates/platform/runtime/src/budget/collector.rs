@@ -25,6 +25,11 @@ impl PoolCollector {
         self.add(budget.name, move || budget.lock().pool_usage());
     }
 
+    /// Returns the number of refusals of each pool, in a fixed order.
+    pub fn refusals(&self) -> Vec<(&'static str, u64)> {
+        self.0.iter().map(|(name, usage)| (*name, usage().refusals)).collect()
+    }
+
     pub fn write_metrics(&self, scrape: &mut Scrape) {
         let pools: Vec<_> = self.0.iter().map(|(name, usage)| (*name, usage())).collect();
         let mut each = scrape.each(&pools, |(name, _)| vec![("pool", (*name).to_owned())]);

@@ -1,7 +1,7 @@
 //! [`Encoder`]: writes a message. Large records are not copied; see [`Encoder::finish`].
 
 use super::{EncodeError, Struct, Wire};
-use crate::records::Records;
+use crate::{ErrorCode, records::Records};
 
 /// Records up to this size are copied into the message, which is cheaper than writing a separate
 /// piece to the socket.
@@ -18,6 +18,7 @@ pub struct Encoder {
     message: &'static str,
     version: i16,
     flexible: bool,
+    final_error: Option<ErrorCode>,
 }
 
 /// Records to be spliced into a message at position `at`.
@@ -38,12 +39,23 @@ pub struct TagCount {
 impl Encoder {
     /// Creates an encoder that appends to `bytes`. `message` is the message name to use in errors.
     pub fn new(bytes: Vec<u8>, message: &'static str, version: i16, flexible: bool) -> Self {
-        Self { bytes, inserts: Vec::new(), message, version, flexible }
+        Self { bytes, inserts: Vec::new(), message, version, flexible, final_error: None }
     }
 
     /// Returns the version of the message.
     pub fn version(&self) -> i16 {
         self.version
+    }
+
+    /// Returns the first error code in the message after which a retry cannot succeed.
+    pub(crate) fn final_error(&self) -> Option<ErrorCode> {
+        self.final_error
+    }
+
+    pub(super) fn note_error(&mut self, code: ErrorCode) {
+        if !code.is_none() && self.final_error.is_none() && !code.is_retriable() {
+            self.final_error = Some(code);
+        }
     }
 
     /// Returns the bytes, and the records to insert into them, in order.

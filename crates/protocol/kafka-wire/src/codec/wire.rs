@@ -116,6 +116,7 @@ impl Wire for ErrorCode {
     }
 
     fn write(&self, encoder: &mut Encoder, field: &'static str) -> Result<(), EncodeError> {
+        encoder.note_error(*self);
         self.0.write(encoder, field)
     }
 }

@@ -54,6 +54,10 @@ pub struct OffsetCommitValue {
     pub owner_digest: i64,
     /// Since v4.
     pub expire_timestamp_ms: i64,
+    /// Since v4.
+    pub skipped_records: i64,
+    /// Since v4.
+    pub skipped_at_ms: i64,
 }
 
 impl Default for OffsetCommitValue {
@@ -67,6 +71,8 @@ impl Default for OffsetCommitValue {
             topic_id: Default::default(),
             owner_digest: 0,
             expire_timestamp_ms: -1,
+            skipped_records: 0,
+            skipped_at_ms: 0,
         }
     }
 }
@@ -89,6 +95,8 @@ impl Struct for OffsetCommitValue {
                 0 if version >= 4 => this.topic_id = decoder.read("topicId")?,
                 1000 if version >= 4 => this.owner_digest = decoder.read("OwnerDigest")?,
                 1001 if version >= 4 => this.expire_timestamp_ms = decoder.read("ExpireTimestampMs")?,
+                1002 if version >= 4 => this.skipped_records = decoder.read("SkippedRecords")?,
+                1003 if version >= 4 => this.skipped_at_ms = decoder.read("SkippedAtMs")?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -118,6 +126,14 @@ impl Struct for OffsetCommitValue {
                 &self.expire_timestamp_ms,
                 self.expire_timestamp_ms == -1,
             )?;
+            encoder.tag(
+                &mut tags,
+                1002,
+                "SkippedRecords",
+                &self.skipped_records,
+                self.skipped_records == 0,
+            )?;
+            encoder.tag(&mut tags, 1003, "SkippedAtMs", &self.skipped_at_ms, self.skipped_at_ms == 0)?;
         }
         encoder.end_tags(tags);
         Ok(())

@@ -1,4 +1,4 @@
-//! The readiness and the metrics of the brokers.
+//! The metrics of the brokers, and whether they respond.
 //!
 //! Each broker has its own requests and its own interval, so a slow one does not delay the others.
 //! All users who may see the responses share them, so additional users do not cause more requests.
@@ -12,8 +12,7 @@ use std::{
 use axum::http::StatusCode;
 use common::{BrokerId, BrokerStatus};
 use futures_util::future::{join, join_all};
-use http_api::{ClusterImage, Readiness, routes};
-use metadata_client::survey;
+use http_api::{ClusterImage, routes};
 use runtime::{TaskKind, Tasks};
 use tokio::{
     sync::{Semaphore, watch},
@@ -21,10 +20,7 @@ use tokio::{
 };
 
 use super::{counters::BrokerCounters, series::STEP_MS};
-use crate::{
-    login::Login,
-    upstream::{READ_TIMEOUT, Upstream},
-};
+use crate::{login::Login, upstream::Upstream};
 
 /// Number of brokers that are queried concurrently.
 const CONCURRENT_BROKERS: usize = 32;
@@ -53,7 +49,7 @@ pub(super) fn online_brokers(image: &ClusterImage) -> Vec<BrokerUrl> {
 pub(super) struct BrokerResponse {
     /// When the requests were sent.
     pub(super) read_at: Instant,
-    pub(super) readiness: Result<Readiness, String>,
+    pub(super) responds: bool,
     pub(super) counters: Result<Arc<BrokerCounters>, NoCounters>,
     duration: Duration,
 }
@@ -90,7 +86,7 @@ struct BrokerSlot {
 pub(super) struct Reader {
     pub(super) upstream: Upstream,
     pub(super) login: Login,
-    /// Whether the user may see the metrics. The details of the readiness need the same permission.
+    /// Whether the user may see the metrics.
     pub(super) has_metrics: bool,
 }
 
@@ -168,20 +164,12 @@ impl Reader {
     async fn read(&self, url: &str) -> BrokerResponse {
         let read_at = Instant::now();
         let counters = async { (self.read_counters(url).await, read_at.elapsed()) };
-        let (readiness, (counters, duration)) = join(self.read_readiness(url), counters).await;
+        let readiness = self.upstream.fetch(&self.login, url, routes::READYZ.path);
+        let (readiness, (counters, duration)) = join(readiness, counters).await;
         if readiness.is_err() {
             self.upstream.avoid_broker(url);
         }
-        BrokerResponse { read_at, readiness, counters, duration }
-    }
-
-    async fn read_readiness(&self, url: &str) -> Result<Readiness, String> {
-        if self.has_metrics {
-            return survey::readiness(&self.upstream.as_user(&self.login), url, READ_TIMEOUT).await;
-        }
-        // The broker would refuse the details, and write each refusal to the audit log.
-        let response = self.upstream.fetch(&self.login, url, routes::READYZ.path).await;
-        response.map_err(|error| error.to_string())?.json().map_err(|error| error.to_string())
+        BrokerResponse { read_at, responds: readiness.is_ok(), counters, duration }
     }
 
     async fn read_counters(&self, url: &str) -> Result<Arc<BrokerCounters>, NoCounters> {
@@ -204,6 +192,7 @@ impl Reader {
 
 #[cfg(test)]
 mod tests {
+    use crate::upstream::READ_TIMEOUT;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use axum::{Router, extract::Request};
@@ -216,8 +205,7 @@ mod tests {
     }
 
     fn response(duration: Duration, counters: NoCounters) -> BrokerResponse {
-        let readiness = Err("no response".to_owned());
-        BrokerResponse { read_at: Instant::now(), readiness, counters: Err(counters), duration }
+        BrokerResponse { read_at: Instant::now(), responds: false, counters: Err(counters), duration }
     }
 
     #[test]
@@ -248,7 +236,7 @@ mod tests {
 
         let upstream = Upstream::new(Vec::new(), None);
         let response = Reader { upstream, login: login("eve"), has_metrics: false }.read(&url).await;
-        assert!(response.readiness.unwrap().ready);
+        assert!(response.responds);
         assert_eq!(*requests.lock().unwrap(), [routes::READYZ.path]);
     }
 

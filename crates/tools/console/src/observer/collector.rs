@@ -3,15 +3,14 @@
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
 use axum::http::{HeaderValue, StatusCode};
-use common::{BrokerId, BrokerStatus, ClusterId, pool::Charge};
-use explain::{ClusterObservation, ObservedNode};
-use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, broker_configs::StartupSettings, routes};
+use common::{BrokerId, BrokerStatus, pool::Charge};
+use explain::Diagnosis;
+use http_api::{BrokerInfo, ClusterImage, ErrorCode, TopicInfo, routes};
 use metadata_client::{
     HttpError,
     survey::{NodeView, newest},
 };
 use runtime::{Tasks, clock};
-use settings::Configs;
 use tokio::time::Instant;
 
 use super::{
@@ -19,9 +18,10 @@ use super::{
     broker_reading::{
         BrokerReadings, BrokerResponse, BrokerUrl, INTERVAL_MIN, NoCounters, Reader, online_brokers,
     },
-    findings::{Findings, FindingsBasis},
+    features::UsedFeatures,
+    findings::DiagnosisReader,
     groups::ListedGroups,
-    overview::{BrokerRow, GroupsSummary, NodeRow, Overview, total_throughput},
+    overview::{BrokerRow, Findings, GroupsSummary, NodeRow, Overview, total_throughput},
     quorum::{LastElection, QuorumReader},
     samples::BrokerSamples,
     topics::TopicTable,
@@ -56,6 +56,7 @@ pub(super) struct Collector {
     memory_refusal: Refusal,
     /// The `ETag` of `image`.
     image_tag: Option<HeaderValue>,
+    features: Option<UsedFeatures>,
     topics: TopicTable,
     /// Whether `image` has changes that `topics` does not reflect yet.
     has_new_topics: bool,
@@ -67,10 +68,7 @@ pub(super) struct Collector {
     own_readings: BrokerReadings,
     /// When the metadata was last read even if that takes several requests.
     fully_read_at: Option<Instant>,
-    /// The start options of one broker, if the findings depend on them.
-    startup_settings: Configs,
-    settings_read_at: Option<Instant>,
-    findings: Option<(FindingsBasis, Arc<Findings>)>,
+    diagnoses: DiagnosisReader,
 }
 
 /// When a request was last denied for lack of a permission or of memory.
@@ -100,6 +98,7 @@ impl Collector {
             login,
             quorum: QuorumReader::new(tasks.clone()),
             election: LastElection::default(),
+            diagnoses: DiagnosisReader::new(tasks.clone()),
             refusing_nodes: Vec::new(),
             quorum_refusal: Refusal::default(),
             image_refusal: Refusal::default(),
@@ -108,6 +107,7 @@ impl Collector {
             _image_memory: None,
             memory_refusal: Refusal::default(),
             image_tag: None,
+            features: None,
             topics: TopicTable::default(),
             has_new_topics: false,
             responses: BTreeMap::new(),
@@ -115,9 +115,6 @@ impl Collector {
             shared_readings,
             own_readings: BrokerReadings::new(tasks),
             fully_read_at: None,
-            startup_settings: Configs::new(),
-            settings_read_at: None,
-            findings: None,
         }
     }
 
@@ -143,8 +140,7 @@ impl Collector {
             }
             missing.push(format!("cannot read topics and brokers: {error}"));
         }
-        let image = self.image.clone().unwrap_or_else(|| Arc::new(empty_image()));
-        self.read_startup_settings(&image).await;
+        let image = self.image.clone().unwrap_or_default();
         let online = online_brokers(&image);
         let may_describe = nodes.iter().any(|node| node.response.is_ok());
         let patience = if is_urgent { Duration::ZERO } else { BROKER_PATIENCE };
@@ -158,7 +154,11 @@ impl Collector {
         let silent = online.iter().filter(|(id, _)| self.is_silent(*id));
         missing
             .extend(silent.map(|(id, _)| format!("broker {id} does not respond; totals do not include it")));
-        self.summarize(&nodes, image, groups, missing, is_login_required)
+        missing.extend(groups.error.clone());
+        let diagnosis = self.diagnoses.read(&self.upstream, &self.login, &nodes).await;
+        // The rules would report the quorum as missing.
+        let diagnosis = Some(diagnosis).filter(|_| !is_refused(&nodes, ErrorCode::PermissionDenied));
+        self.summarize(&nodes, image, groups, diagnosis, missing, is_login_required)
     }
 
     /// Whether the last request for the metrics of a broker failed.
@@ -171,31 +171,11 @@ impl Collector {
         nodes: &[NodeView],
         image: Arc<ClusterImage>,
         groups: &ListedGroups,
+        diagnosis: Option<Arc<Diagnosis>>,
         missing: Vec<String>,
         is_login_required: bool,
     ) -> Observed {
         let time = clock::unix_ms();
-        let observed_nodes: Vec<ObservedNode<'_>> = nodes.iter().map(NodeView::observed).collect();
-        let readiness: BTreeMap<_, _> =
-            self.responses.iter().map(|(id, it)| (*id, it.readiness.clone())).collect();
-        let cluster = ClusterObservation {
-            now_ms: time,
-            nodes: &observed_nodes,
-            image: &image,
-            readiness: &readiness,
-            startup_settings: &self.startup_settings,
-            groups: &groups.observed,
-        };
-        let basis = FindingsBasis::new(&image, &groups.all, nodes);
-        let findings = match &self.findings {
-            Some((known, findings)) if known.covers(&basis) => Arc::clone(findings),
-            _ => {
-                let is_visible = !is_refused(nodes, ErrorCode::PermissionDenied);
-                let findings = Arc::new(Findings::new(&cluster, is_visible));
-                self.findings = Some((basis, Arc::clone(&findings)));
-                findings
-            }
-        };
         let throughput = total_throughput(self.samples.values(), online_brokers(&image).len());
         let overview = Overview {
             time,
@@ -203,9 +183,14 @@ impl Collector {
             version: image.version.0,
             term: newest(nodes).map(|(status, _)| status.current_term.0),
             last_election: self.election.get().cloned(),
-            findings,
+            findings: Findings::new(diagnosis.as_deref(), &image),
+            features: self.features,
             nodes: NodeRow::all(nodes),
-            brokers: image.brokers.iter().map(|broker| self.broker_row(broker)).collect(),
+            brokers: image
+                .brokers
+                .iter()
+                .map(|broker| self.broker_row(broker, diagnosis.as_deref()))
+                .collect(),
             topics: self.topics.summary(),
             groups: GroupsSummary::new(&groups.all),
             throughput,
@@ -221,35 +206,25 @@ impl Collector {
             nodes: nodes.iter().map(|node| (node.id, node.url.clone())).collect(),
             has_metadata: self.image.is_some(),
             image,
-            readiness,
-            findings: overview.findings,
+            silent_brokers: self.responses.iter().filter(|(_, it)| !it.responds).map(|(id, _)| *id).collect(),
+            diagnosis,
             topics: self.topics.rows(),
             groups: Arc::clone(&groups.all),
             counters: self.samples.values().filter_map(BrokerSamples::newest).cloned().collect(),
         }
     }
 
-    fn broker_row(&self, broker: &BrokerInfo) -> BrokerRow {
+    fn broker_row(&self, broker: &BrokerInfo, diagnosis: Option<&Diagnosis>) -> BrokerRow {
+        // The image has no heartbeats.
+        let mut known = diagnosis.and_then(|it| it.cluster.as_ref()).into_iter().flat_map(|it| &it.brokers);
+        let known = known.find(|it| it.broker_id == broker.broker_id && it.status == BrokerStatus::Offline);
+        let broker = &BrokerInfo { last_heartbeat: known.and_then(|it| it.last_heartbeat), ..broker.clone() };
         BrokerRow::new(broker, self.samples.get(&broker.broker_id), self.is_silent(broker.broker_id))
     }
 
     fn broker_rates(&self) -> Vec<(String, f64)> {
         let samples = self.samples.iter();
         samples.filter_map(|(id, samples)| Some((id.to_string(), samples.rates()?.records_in))).collect()
-    }
-
-    /// Reads them rarely, because they change only with a restart and the request may be denied.
-    async fn read_startup_settings(&mut self, image: &ClusterImage) {
-        if self.settings_read_at.is_some_and(|time| time.elapsed() < REFUSAL_PAUSE) {
-            return;
-        }
-        let Some(url) = explain::broker_for_settings(image).map(BrokerInfo::url) else { return };
-        self.settings_read_at = Some(Instant::now());
-        let path = routes::STARTUP_SETTINGS.path;
-        if let Ok(startup) = self.upstream.get::<StartupSettings>(&self.login, &url, path, READ_TIMEOUT).await
-        {
-            self.startup_settings = startup.configs;
-        }
     }
 
     async fn read_quorum(&mut self) -> Vec<NodeView> {
@@ -294,12 +269,12 @@ impl Collector {
             }
             Err(error) => return Err(error),
         }
-        self.read_heartbeats(nodes).await;
         Ok(())
     }
 
     fn set_image(&mut self, image: ClusterImage, memory: Charge) {
         self._image_memory = Some(memory);
+        self.features = UsedFeatures::of(&image);
         self.image = Some(Arc::new(image));
         self.has_new_topics = true;
     }
@@ -312,33 +287,10 @@ impl Collector {
             self.upstream.get_charged(&self.login, url, routes::LIST_TOPICS.path, READ_TIMEOUT).await?;
         self.upstream.set_brokers(&brokers);
         let total_partitions = topics.iter().map(|topic| topic.partitions.len()).sum();
-        Ok((ClusterImage { brokers, topics, total_partitions, ..empty_image() }, memory))
+        Ok((ClusterImage { brokers, topics, total_partitions, ..ClusterImage::default() }, memory))
     }
 
-    /// Adds the last heartbeats of OFFLINE brokers. Only the controller knows them.
-    async fn read_heartbeats(&mut self, nodes: &[NodeView]) {
-        let Some(image) = &mut self.image else { return };
-        let Some(controller) = nodes.iter().find(|node| node.is_leader()) else { return };
-        if image.brokers.iter().all(|broker| broker.status != BrokerStatus::Offline) {
-            return;
-        }
-        let brokers = self.upstream.get::<Vec<BrokerInfo>>(
-            &self.login,
-            &controller.url,
-            routes::LIST_BROKERS.path,
-            READ_TIMEOUT,
-        );
-        let Ok(mut brokers) = brokers.await else { return };
-        for broker in brokers.iter_mut().filter(|broker| broker.status != BrokerStatus::Offline) {
-            broker.last_heartbeat = None;
-        }
-        // Compare first, because modifying the image copies all topics.
-        if image.brokers != brokers {
-            Arc::make_mut(image).brokers = brokers;
-        }
-    }
-
-    /// Takes over the latest readiness and metrics of the brokers, and returns whether any changed.
+    /// Takes over the latest metrics of the brokers, and returns whether any changed.
     /// `may_describe` indicates whether the metadata nodes let the user see the cluster state. The
     /// metrics require the same permission.
     async fn read_brokers(&mut self, online: &[BrokerUrl], may_describe: bool, patience: Duration) -> bool {
@@ -370,10 +322,6 @@ impl Collector {
             self.responses.insert(id, response);
             has_changed = true;
         }
-        if has_changed {
-            // The readiness can change the findings.
-            self.findings = None;
-        }
         has_changed
     }
 }
@@ -387,29 +335,6 @@ fn is_refused(nodes: &[NodeView], code: ErrorCode) -> bool {
 /// Returns a node that denied access to the quorum status but still serves other requests.
 fn readable_node(nodes: &[NodeView]) -> Option<String> {
     nodes.iter().find(|node| node.code == Some(ErrorCode::PermissionDenied)).map(|node| node.url.clone())
-}
-
-/// The metadata before any node has responded.
-pub(super) fn empty_image() -> ClusterImage {
-    ClusterImage {
-        cluster_id: ClusterId(String::new()),
-        quorum_id: None,
-        changed_at: None,
-        timeline: None,
-        version: Default::default(),
-        full: true,
-        controller_leader_id: None,
-        controller_info: None,
-        brokers: Vec::new(),
-        broker_configs: Default::default(),
-        group_configs: BTreeMap::new(),
-        access: Default::default(),
-        feature_level: 0,
-        topics: Vec::new(),
-        deleted_topics: Vec::new(),
-        total_partitions: 0,
-        active_metadata_nodes: Vec::new(),
-    }
 }
 
 #[cfg(test)]
@@ -436,7 +361,7 @@ mod tests {
     /// A collector for brokers on these ports. Each leads one topic.
     fn collector(ports: [u16; 2], tasks: &Tasks) -> Collector {
         let uuid = "00000000-0000-0000-0000-000000000001";
-        let mut image = empty_image();
+        let mut image = ClusterImage::default();
         for (id, port) in (101..).zip(ports) {
             let broker = json!({
                 "brokerId": id, "brokerEpoch": 1, "incarnationId": uuid, "host": "127.0.0.1", "port": port,

@@ -4,6 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde::Serialize;
 
+use super::delays::BrokerDelays;
+
 /// A snapshot of a broker's metrics. Counters start at 0 when the broker starts.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct BrokerCounters {
@@ -26,6 +28,7 @@ pub(crate) struct BrokerCounters {
     /// The histogram of produce request durations: upper bounds in seconds with their counts, in
     /// ascending order.
     pub(super) produce_durations: Vec<(f64, f64)>,
+    pub(super) delays: BrokerDelays,
 }
 
 /// A topic's counters, summed over the partitions that a broker leads.
@@ -68,6 +71,7 @@ impl BrokerCounters {
             !logs.is_empty()
         });
         counters.produce_durations.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+        counters.delays.limit_links();
         counters
     }
 
@@ -76,7 +80,8 @@ impl BrokerCounters {
         if matches!(name, PARTITION_SIZE | LOG_START | HIGH_WATERMARK) {
             return self.add_partition_line(name, line);
         }
-        if !matches!(name, RECORDS_IN | BYTES_IN | BYTES_OUT | SIZE | DISK_FREE | DISK_SIZE | DURATIONS) {
+        let may_be_delay = ["dmq_disk_", "dmq_timer_", "dmq_peer_"].iter().any(|it| name.starts_with(it));
+        if !may_be_delay && !matches!(name, RECORDS_IN | BYTES_IN | BYTES_OUT | SIZE | DURATIONS) {
             return None;
         }
         let value: f64 = line.rsplit(' ').next()?.parse().ok()?;
@@ -95,7 +100,7 @@ impl BrokerCounters {
                 };
                 self.produce_durations.push((bound, value));
             }
-            _ => {}
+            _ => self.delays.add(name, label(line, "peer"), value)?,
         }
         Some(())
     }
@@ -134,9 +139,9 @@ fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     labels.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix("=\"")?.strip_suffix('"'))
 }
 
-/// Estimates the 99th percentile of the request duration between two snapshots, in seconds. `None`
-/// if there were no requests.
-pub(super) fn p99(before: &[(f64, f64)], now: &[(f64, f64)]) -> Option<f64> {
+/// Estimates a quantile of the request duration between two snapshots, in seconds. `None` if there
+/// were no requests.
+pub(super) fn quantile(share: f64, before: &[(f64, f64)], now: &[(f64, f64)]) -> Option<f64> {
     let count_before = |bound: f64| {
         let found = before.iter().find(|(other, _)| *other == bound);
         found.map_or(0.0, |(_, count)| *count)
@@ -144,7 +149,7 @@ pub(super) fn p99(before: &[(f64, f64)], now: &[(f64, f64)]) -> Option<f64> {
     let new: Vec<(f64, f64)> =
         now.iter().map(|(bound, count)| (*bound, count - count_before(*bound))).collect();
     let total = new.last().map(|(_, count)| *count).filter(|total| *total > 0.0)?;
-    let rank = (0.99 * total).ceil();
+    let rank = (share * total).ceil();
     let mut lower = 0.0;
     let mut below = 0.0;
     for (upper, count) in new {
@@ -212,6 +217,7 @@ kafka_server_brokertopicmetrics_bytesout_total x
         let bounds = [0.001, 0.01, f64::INFINITY];
         let counts = |counts: [f64; 3]| bounds.into_iter().zip(counts).collect::<Vec<_>>();
         let before = counts([100.0, 100.0, 100.0]);
+        let p99 = |before: &[(f64, f64)], now: &[(f64, f64)]| quantile(0.99, before, now);
         assert_eq!(p99(&before, &before), None);
         let micros = |before: &[(f64, f64)], now| p99(before, &counts(now)).map(|p99| (p99 * 1e6).round());
         assert_eq!(micros(&before, [199.0, 200.0, 200.0]), Some(990.0));

@@ -1,110 +1,99 @@
-//! [`Findings`]: the problems of the cluster and the processes that can be stopped. The rules visit
-//! all partitions, so they run only after a change, or when the findings are too old.
+//! [`DiagnosisReader`]: requests the problems of the cluster from a metadata node. That can take
+//! seconds, so it happens in the background.
 
 use std::{sync::Arc, time::Duration};
 
-use common::{NodeId, Term};
-use explain::{Answer, ClusterObservation, Problem, StopCheck, Summary};
-use http_api::{ClusterImage, RaftState};
-use metadata_client::survey::NodeView;
-use serde::Serialize;
-use tokio::time::Instant;
+use common::{MetadataVersion, NodeId, Term};
+use explain::Diagnosis;
+use http_api::routes;
+use metadata_client::survey::{NodeView, newest};
+use runtime::{TaskKind, Tasks};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout},
+};
 
-use super::GroupRow;
+use crate::{login::Login, upstream::Upstream};
 
-/// How long findings stay valid when only continuously changing values, such as log end offsets,
-/// differ.
-const AGE_MAX: Duration = Duration::from_secs(2);
+/// The interval between two requests while neither the quorum nor the metadata changes.
+const INTERVAL: Duration = Duration::from_secs(2);
 
-/// The part of the overview that is derived by the rules in the `explain` crate.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Findings {
-    /// `None` if the user may not see the state of the cluster.
-    pub(crate) answer: Option<Answer>,
-    /// Like `answer`, for the metadata nodes.
-    quorum_summary: Option<Summary>,
-    brokers_summary: Summary,
-    pub(crate) problems: Vec<Problem>,
-    pub(crate) stops: Vec<StopCheck>,
-}
+/// An older diagnosis says nothing about the present.
+const AGE_MAX: Duration = Duration::from_secs(15);
 
-impl Findings {
-    /// Applies the rules. Most are skipped unless `is_visible` says that the user may see the
-    /// quorum state, because they would otherwise report it as missing.
-    pub(super) fn new(cluster: &ClusterObservation<'_>, is_visible: bool) -> Self {
-        let problems = if is_visible { explain::problems(cluster) } else { Vec::new() };
-        let stops = if is_visible { explain::stop_checks(cluster) } else { Vec::new() };
-        Self {
-            answer: is_visible.then(|| explain::answer(cluster, &problems, &stops)),
-            quorum_summary: is_visible.then(|| explain::quorum_summary(cluster, &stops)),
-            brokers_summary: explain::brokers_summary(cluster.image, &stops),
-            problems,
-            stops,
-        }
-    }
-}
+/// How long an observation waits for a new diagnosis, and how long without an earlier one.
+const PATIENCE: Duration = Duration::from_millis(200);
+const FIRST_PATIENCE: Duration = Duration::from_secs(1);
 
-/// The parts of a metadata node's state that invalidate the findings immediately when they change.
-/// `None` if the node does not respond.
-type NodeState = Option<(RaftState, Term, Option<NodeId>, Option<String>)>;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The state that the last findings describe.
+/// The values whose change makes a diagnosis outdated. A node that does not respond has none.
+type Basis = Vec<Option<(Term, Option<NodeId>, MetadataVersion, bool)>>;
+
 #[derive(Debug)]
-pub(super) struct FindingsBasis {
-    found_at: Instant,
-    image: Arc<ClusterImage>,
-    groups: Arc<Vec<GroupRow>>,
-    nodes: Vec<NodeState>,
+pub(super) struct DiagnosisReader {
+    latest: Option<(Instant, Arc<Diagnosis>)>,
+    /// The last request, and the node that received it.
+    asked: Option<(Instant, Basis, String)>,
+    response: Option<oneshot::Receiver<Diagnosis>>,
+    tasks: Tasks,
 }
 
-impl FindingsBasis {
-    pub(super) fn new(image: &Arc<ClusterImage>, groups: &Arc<Vec<GroupRow>>, nodes: &[NodeView]) -> Self {
-        let state = |node: &NodeView| {
-            let status = node.response.as_ref().ok()?;
-            Some((status.state, status.current_term, status.leader_id, status.problem.clone()))
-        };
-        Self {
-            found_at: Instant::now(),
-            image: Arc::clone(image),
-            groups: Arc::clone(groups),
-            nodes: nodes.iter().map(state).collect(),
+impl DiagnosisReader {
+    pub(super) fn new(tasks: Tasks) -> Self {
+        Self { latest: None, asked: None, response: None, tasks }
+    }
+
+    /// Without a recent response, the result has only the problems of `nodes`.
+    pub(super) async fn read(
+        &mut self,
+        upstream: &Upstream,
+        login: &Login,
+        nodes: &[NodeView],
+    ) -> Arc<Diagnosis> {
+        match newest(nodes) {
+            Some((_, url)) => self.ask_if_due(upstream, login, url, nodes),
+            None => (self.latest, self.response) = (None, None),
         }
+        self.latest.take_if(|(at, _)| at.elapsed() > AGE_MAX);
+        let observed: Vec<_> = nodes.iter().map(NodeView::observed).collect();
+        let patience = if self.latest.is_some() { PATIENCE } else { FIRST_PATIENCE };
+        if let (Some(response), Some((asked_at, ..))) = (&mut self.response, &self.asked)
+            && let Ok(result) = timeout(patience, response).await
+        {
+            self.latest = result.ok().map(|mut diagnosis| {
+                explain::add_outsiders(&mut diagnosis, &observed);
+                (*asked_at, Arc::new(diagnosis))
+            });
+            self.response = None;
+        }
+        let unknown = || Arc::new(explain::diagnose_quorum(&observed));
+        self.latest.as_ref().map_or_else(unknown, |(_, diagnosis)| Arc::clone(diagnosis))
     }
 
-    /// Whether the findings still describe the newer state `now`.
-    pub(super) fn covers(&self, now: &Self) -> bool {
-        now.found_at.duration_since(self.found_at) < AGE_MAX
-            && Arc::ptr_eq(&self.image, &now.image)
-            && Arc::ptr_eq(&self.groups, &now.groups)
-            && self.nodes == now.nodes
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::time::advance;
-
-    use super::*;
-    use crate::observer::collector::empty_image;
-
-    #[tokio::test(start_paused = true)]
-    async fn the_rules_run_after_a_change_or_after_some_time() {
-        let image = Arc::new(empty_image());
-        let groups = Arc::default();
-        let node = |response: &str| NodeView {
-            id: None,
-            url: String::new(),
-            response: Err(response.to_owned()),
-            code: None,
-        };
-        let first = FindingsBasis::new(&image, &groups, &[node("refused")]);
-        advance(AGE_MAX / 2).await;
-        assert!(first.covers(&FindingsBasis::new(&image, &groups, &[node("refused")])));
-        assert!(!first.covers(&FindingsBasis::new(&Arc::new(empty_image()), &groups, &[node("refused")])));
-        assert!(!first.covers(&FindingsBasis::new(&image, &Arc::default(), &[node("refused")])));
-        assert!(!first.covers(&FindingsBasis::new(&image, &groups, &[])));
-        advance(AGE_MAX / 2).await;
-        assert!(!first.covers(&FindingsBasis::new(&image, &groups, &[node("refused")])));
+    fn ask_if_due(&mut self, upstream: &Upstream, login: &Login, url: &str, nodes: &[NodeView]) {
+        let statuses = nodes.iter().map(|node| node.response.as_ref().ok());
+        let basis: Basis = statuses
+            .map(|status| {
+                status.map(|it| (it.current_term, it.leader_id, it.metadata_version, it.problem.is_some()))
+            })
+            .collect();
+        if let Some((at, known, node)) = &self.asked
+            && node == url
+            && (self.response.is_some() || (at.elapsed() < INTERVAL && *known == basis))
+        {
+            return;
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.asked = Some((Instant::now(), basis, url.to_owned()));
+        self.response = Some(receiver);
+        let (upstream, login, url) = (upstream.clone(), login.clone(), url.to_owned());
+        self.tasks.spawn(TaskKind::Background, "console.diagnosis", move |stop| async move {
+            let request = upstream.get(&login, &url, routes::LIST_PROBLEMS.path, REQUEST_TIMEOUT);
+            if let Some(Ok(diagnosis)) = stop.or(request).await {
+                // The observer may have ended.
+                let _ = sender.send(diagnosis);
+            }
+        });
     }
 }

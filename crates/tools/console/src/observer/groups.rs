@@ -12,12 +12,9 @@ use std::{
 };
 
 use common::{BrokerId, pool::Charge, topic_name::CONSUMER_OFFSETS_TOPIC};
-use explain::{ObservedGroups, groups::is_behind};
-use http_api::groups::{GroupInfo, GroupListEntry, GroupsQuery};
-use metadata_client::{
-    api,
-    survey::{self, EXPLAINED_GROUPS_MAX},
-};
+use explain::groups::is_behind;
+use http_api::groups::{GroupListEntry, GroupsQuery};
+use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
 
@@ -69,7 +66,8 @@ impl GroupRow {
 pub(super) struct ListedGroups {
     /// The groups, sorted by lag in descending order.
     pub(super) all: Arc<Vec<GroupRow>>,
-    pub(super) observed: ObservedGroups,
+    /// Names a broker whose groups are missing or outdated.
+    pub(super) error: Option<String>,
 }
 
 /// The brokers that can coordinate groups. After a change, all groups are listed again.
@@ -84,8 +82,8 @@ pub(super) struct Coordinators {
 
 impl Coordinators {
     pub(super) fn of(observed: &Observed) -> Self {
-        let Observed { image, readiness, .. } = observed;
-        let silent = readiness.iter().filter(|(_, it)| it.is_err()).map(|(id, _)| *id).collect();
+        let image = &observed.image;
+        let silent = observed.silent_brokers.clone();
         let topic = image.topics.iter().find(|topic| topic.topic_name.as_str() == CONSUMER_OFFSETS_TOPIC);
         let leaders = topic.iter().flat_map(|topic| &topic.partitions).map(|it| it.leader).collect();
         Self { online: online_brokers(image), silent, leaders }
@@ -96,8 +94,6 @@ impl Coordinators {
 #[derive(Debug, Default)]
 pub(super) struct BrokerGroups {
     entries: Vec<Arc<GroupListEntry>>,
-    /// The details of the groups that are furthest behind.
-    behind: Vec<GroupInfo>,
     read_at_ms: u64,
     /// Why a later listing failed.
     error: Option<String>,
@@ -142,34 +138,23 @@ impl GroupLists {
         }
     }
 
-    /// Combines the lists. Outdated values are shown, but the rules of `explain` do not see them.
+    /// Combines the lists.
     pub(super) fn merge(&self) -> ListedGroups {
         let mut lists: Vec<&BrokerGroups> = self.by_broker.values().collect();
         // A group that has moved is in two lists.
         lists.sort_by_key(|list| (list.error.is_some(), Reverse(list.read_at_ms)));
         let mut all = Vec::new();
-        let mut behind = Vec::new();
         let mut ids = BTreeSet::new();
         for list in lists {
             let measured_at = list.read_at_ms;
             let is_outdated = list.error.is_some();
-            let details = list.behind.iter().filter(|it| !is_outdated && !ids.contains(&it.summary.group_id));
-            behind.extend(details.map(|group| (measured_at, group)));
             let entries = list.entries.iter().filter(|&entry| ids.insert(&entry.summary.group_id));
             all.extend(entries.map(|entry| GroupRow { entry: Arc::clone(entry), measured_at, is_outdated }));
         }
         all.sort_by(|a, b| {
             (b.lag_ms, b.lag, &a.summary.group_id).cmp(&(a.lag_ms, a.lag, &b.summary.group_id))
         });
-        behind.sort_by_key(|(_, group)| Reverse(group.offsets.iter().filter_map(|it| it.lag_ms).max()));
-        behind.truncate(EXPLAINED_GROUPS_MAX);
-        let observed = ObservedGroups {
-            read_at_ms: behind.iter().map(|(time, _)| *time).min(),
-            behind: behind.into_iter().map(|(_, group)| group.clone()).collect(),
-            others: all.iter().filter(|row| row.is_behind()).count().saturating_sub(EXPLAINED_GROUPS_MAX),
-            error: self.error(),
-        };
-        ListedGroups { all: Arc::new(all), observed }
+        ListedGroups { all: Arc::new(all), error: self.error() }
     }
 
     /// Describes the first broker whose groups are unknown.
@@ -199,11 +184,8 @@ pub(super) async fn read(
         all.extend(page);
         memory.push(charge);
     }
-    let ObservedGroups { behind, .. } =
-        survey::lagging_groups(&upstream.as_user(login), &[url.to_owned()], &mut all).await;
     Ok(BrokerGroups {
         entries: all.into_iter().map(Arc::new).collect(),
-        behind,
         read_at_ms,
         error: None,
         _memory: memory,
@@ -223,53 +205,48 @@ mod tests {
 
     /// A listing of groups that are all behind.
     fn listing(names: &[&str], read_at_ms: u64) -> BrokerGroups {
-        let group = |name: &&str, members| {
+        let group = |name: &&str| {
             json!({
                 "groupId": name, "groupType": "consumer", "state": "Stable", "protocolType": "consumer",
-                "coordinatorId": 101, "lag": 5, "lagMs": 180_000, "members": members, "stateText": "",
-                "protocol": "", "generation": 1, "offsets": [],
+                "coordinatorId": 101, "lag": 5, "lagMs": 180_000, "members": 1,
             })
         };
         BrokerGroups {
-            entries: names.iter().map(|it| serde_json::from_value(group(it, json!(1))).unwrap()).collect(),
-            behind: names.iter().map(|it| serde_json::from_value(group(it, json!([]))).unwrap()).collect(),
+            entries: names.iter().map(|it| serde_json::from_value(group(it)).unwrap()).collect(),
             read_at_ms,
             ..BrokerGroups::default()
         }
     }
 
-    /// The rows with their time, and the groups that are explained.
+    /// The rows with their time.
     fn describe(lists: &GroupLists) -> String {
-        let ListedGroups { all, observed } = lists.merge();
+        let all = lists.merge().all;
         let row = |row: &GroupRow| {
             format!("{}@{}{}", row.summary.group_id, row.measured_at, if row.is_outdated { "?" } else { "" })
         };
-        let mut explained: Vec<&str> = observed.behind.iter().map(|it| &*it.summary.group_id).collect();
-        explained.sort_unstable();
-        format!("{} / {}", all.iter().map(row).collect::<Vec<_>>().join(" "), explained.join(" "))
+        all.iter().map(row).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
-    fn the_groups_of_a_hung_coordinator_keep_their_time_and_are_not_explained() {
+    fn the_groups_of_a_hung_coordinator_keep_their_time() {
         let mut lists = GroupLists::default();
         lists.set_coordinators(coordinators(&[101, 103], Some(103)));
         lists.set(BrokerId(101), Ok(listing(&["a"], 1)));
         lists.set(BrokerId(103), Ok(listing(&["b", "c"], 2)));
-        assert_eq!(describe(&lists), "a@1 b@2 c@2 / a b c");
-        assert_eq!(lists.merge().observed.read_at_ms, Some(1));
+        assert_eq!(describe(&lists), "a@1 b@2 c@2");
 
         lists.set(BrokerId(103), Err("no response".to_owned()));
         lists.set(BrokerId(101), Ok(listing(&["a"], 3)));
-        assert_eq!(describe(&lists), "a@3 b@2? c@2? / a");
+        assert_eq!(describe(&lists), "a@3 b@2? c@2?");
         assert!(lists.error().unwrap().starts_with("broker 103 "));
 
         lists.set_coordinators(coordinators(&[101], None));
         lists.set(BrokerId(101), Ok(listing(&["a", "b"], 4)));
-        assert_eq!(describe(&lists), "a@4 b@4 c@2? / a b", "c has no coordinator");
+        assert_eq!(describe(&lists), "a@4 b@4 c@2?", "c has no coordinator");
 
         lists.set_coordinators(coordinators(&[101], Some(101)));
         lists.set(BrokerId(101), Ok(listing(&["a", "b"], 5)));
-        assert_eq!(describe(&lists), "a@5 b@5 / a b", "c was deleted");
+        assert_eq!(describe(&lists), "a@5 b@5", "c was deleted");
         assert_eq!(lists.error(), None);
     }
 }

@@ -8,6 +8,7 @@
 //!   `broker_reading`: parts of it
 //! - `findings`: the problems of the cluster
 //! - `counters`, `samples`, `series`: the throughput
+//! - `delays`: the disks and the links of the brokers; `features`: the features in use
 //! - `trends`: the lag of groups, and the throughput of topics and brokers over time
 //! - `topics`: the list of topics, which is updated incrementally
 //! - `overview`: the result for the pages
@@ -15,6 +16,8 @@
 mod broker_reading;
 mod collector;
 mod counters;
+mod delays;
+mod features;
 mod findings;
 mod group_watch;
 mod groups;
@@ -27,16 +30,16 @@ mod series;
 mod topics;
 mod trends;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use common::{BrokerId, NodeId};
-use http_api::{ClusterImage, Readiness};
+use explain::Diagnosis;
+use http_api::ClusterImage;
 use tokio::time::Instant;
 
 pub(crate) use self::{
     counters::{BrokerCounters, logs_of},
-    findings::Findings,
     groups::GroupRow,
     registry::Observers,
     run::Observer,
@@ -70,9 +73,10 @@ pub(crate) struct Observed {
     /// Whether `image` was read from the cluster. Otherwise it is an empty placeholder.
     has_metadata: bool,
     pub(crate) image: Arc<ClusterImage>,
-    /// The readiness of the ONLINE brokers, or the error if the request failed.
-    pub(crate) readiness: BTreeMap<BrokerId, Result<Readiness, String>>,
-    pub(crate) findings: Arc<Findings>,
+    /// The ONLINE brokers that do not respond.
+    silent_brokers: BTreeSet<BrokerId>,
+    /// `None` if the user may not see the state of the cluster.
+    pub(crate) diagnosis: Option<Arc<Diagnosis>>,
     pub(crate) topics: Arc<Vec<TopicRow>>,
     /// The groups, sorted by lag in descending order.
     pub(crate) groups: Arc<Vec<GroupRow>>,

@@ -1,14 +1,14 @@
 //! The overview that all pages receive.
 
-use std::sync::Arc;
-
 use common::{BrokerId, BrokerStatus, NodeId};
-use http_api::{BrokerInfo, RaftState, StorageKind, raft::RaftTerm};
+use explain::{Answer, Diagnosis, Problem, StopCheck, Summary};
+use http_api::{BrokerInfo, ClusterImage, RaftState, StorageKind, raft::RaftTerm};
 use metadata_client::survey::{NodeView, newest};
 use serde::Serialize;
 
 use super::{
-    findings::Findings,
+    delays::BrokerDelays,
+    features::UsedFeatures,
     groups::GroupRow,
     samples::{BrokerRates, BrokerSamples},
     series::Throughput,
@@ -29,7 +29,9 @@ pub(super) struct Overview {
     /// The election of the current controller, as reported by that controller.
     pub(super) last_election: Option<RaftTerm>,
     #[serde(flatten)]
-    pub(super) findings: Arc<Findings>,
+    pub(super) findings: Findings,
+    /// `None` if the user may not read all metadata.
+    pub(super) features: Option<UsedFeatures>,
     pub(super) nodes: Vec<NodeRow>,
     pub(super) brokers: Vec<BrokerRow>,
     pub(super) topics: TopicsSummary,
@@ -37,6 +39,30 @@ pub(super) struct Overview {
     pub(super) throughput: Throughput,
     /// The parts of the overview that are missing or outdated, with the reason.
     pub(super) missing: Vec<String>,
+}
+
+/// The diagnosis. Most of it is absent if the user may not see the state of the cluster.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Findings {
+    answer: Option<Answer>,
+    quorum_summary: Option<Summary>,
+    brokers_summary: Summary,
+    problems: Vec<Problem>,
+    stops: Vec<StopCheck>,
+}
+
+impl Findings {
+    pub(super) fn new(diagnosis: Option<&Diagnosis>, image: &ClusterImage) -> Self {
+        let stops = diagnosis.map(|it| it.stops.clone()).unwrap_or_default();
+        Self {
+            answer: diagnosis.map(|it| it.answer.clone()),
+            quorum_summary: diagnosis.map(|it| it.quorum_summary.clone()),
+            brokers_summary: explain::brokers_summary(image, &stops),
+            problems: diagnosis.map(|it| it.problems.clone()).unwrap_or_default(),
+            stops,
+        }
+    }
 }
 
 /// A metadata node.
@@ -82,6 +108,8 @@ pub(super) struct BrokerRow {
     size_bytes: Option<f64>,
     disk_free_bytes: Option<f64>,
     disk_bytes: Option<f64>,
+    produce_median_ms: Option<f64>,
+    delays: Option<BrokerDelays>,
     #[serde(flatten)]
     throughput: Throughput,
 }
@@ -142,6 +170,8 @@ impl BrokerRow {
             size_bytes: counters.map(|counters| counters.size_bytes),
             disk_free_bytes: disk.map(|counters| counters.disk_free_bytes),
             disk_bytes: disk.map(|counters| counters.disk_bytes),
+            produce_median_ms: samples.and_then(|it| it.rates()?.produce_median_ms),
+            delays: counters.map(|counters| counters.delays.clone()),
             throughput: samples.and_then(BrokerSamples::rates).map(of_broker).unwrap_or_default(),
         }
     }

@@ -44,6 +44,9 @@ const AGE_MAX: Duration = Duration::from_secs(3);
 /// processes.
 const RECENT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long the first observation after an idle period waits for the current lag of the groups.
+const GROUPS_PATIENCE: Duration = Duration::from_millis(500);
+
 /// Observes the cluster with one login.
 #[derive(Debug)]
 pub(crate) struct Observer {
@@ -56,6 +59,8 @@ pub(crate) struct Observer {
     series: Mutex<Series>,
     used_at: Mutex<Instant>,
     used: Notify,
+    /// When a request last ended an idle period, in which the lag is read only once a minute.
+    woken_at: Mutex<Option<Instant>>,
     /// Whether the user has logged out.
     has_ended: AtomicBool,
     memory: ReadMemory,
@@ -73,6 +78,7 @@ impl Observer {
             series: Mutex::default(),
             used_at: Mutex::new(Instant::now()),
             used: Notify::new(),
+            woken_at: Mutex::default(),
             has_ended: AtomicBool::new(false),
             memory,
         }
@@ -84,7 +90,7 @@ impl Observer {
         let unused_time_max = || if self.memory.is_scarce() { USE_TIME } else { UNUSED_TIME_MAX };
         while login.is_anonymous() || self.is_watched() || self.unused_time() < unused_time_max() {
             let started = Instant::now();
-            let groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let groups = self.current_groups().await;
             let observed = collector.collect(&groups, is_urgent).await;
             if self.has_ended.load(Ordering::Relaxed) {
                 return;
@@ -104,6 +110,24 @@ impl Observer {
             sleep(ACTIVE_INTERVAL.saturating_sub(started.elapsed())).await;
             is_urgent = self.wait_for_use(IDLE_INTERVAL).await;
         }
+    }
+
+    /// Returns the groups. After an idle period, waits briefly until they are listed again.
+    async fn current_groups(&self) -> ListedGroups {
+        loop {
+            let groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let oldest_ms = clock::unix_ms().saturating_sub(clock::as_ms(AGE_MAX));
+            let is_waiting = self.woken_at().is_some_and(|time| time.elapsed() < GROUPS_PATIENCE)
+                && groups.all.iter().any(|it| !it.is_outdated && it.measured_at < oldest_ms);
+            if !is_waiting {
+                return groups;
+            }
+            sleep(GROUPS_PATIENCE / 50).await;
+        }
+    }
+
+    fn woken_at(&self) -> Option<Instant> {
+        *self.woken_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn add_to_history(&self, observed: &Observed) {
@@ -133,8 +157,11 @@ impl Observer {
     /// whether a request ended the wait.
     pub(super) async fn wait_for_use(&self, limit: Duration) -> bool {
         let used = self.used.notified();
-        let is_idle = !self.is_watched() && self.unused_time() > USE_TIME;
-        is_idle && timeout(limit, used).await.is_ok()
+        self.is_idle() && timeout(limit, used).await.is_ok()
+    }
+
+    fn is_idle(&self) -> bool {
+        !self.is_watched() && self.unused_time() > USE_TIME
     }
 
     /// Whether a page or `dmq top` is subscribed to the observations.
@@ -143,6 +170,9 @@ impl Observer {
     }
 
     pub(super) fn use_now(&self) {
+        if self.is_idle() {
+            *self.woken_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
         *self.used_at.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
         self.used.notify_waiters();
     }
@@ -189,8 +219,10 @@ impl Observer {
     /// Returns `NOT_AUTHENTICATED` if the user has to log in.
     pub(crate) async fn recent(&self) -> Result<Arc<Observed>, Problem> {
         let mut latest = self.subscribe();
+        let woken_at = self.woken_at();
         let is_recent = |observed: &Option<Arc<Observed>>| {
-            observed.as_ref().is_some_and(|observed| observed.collected_at.elapsed() < AGE_MAX)
+            let collected_at = observed.as_ref().map(|observed| observed.collected_at);
+            collected_at >= woken_at && collected_at.is_some_and(|time| time.elapsed() < AGE_MAX)
         };
         let waiting = async { latest.wait_for(is_recent).await.ok().and_then(|observed| observed.clone()) };
         let recent = timeout(RECENT_TIMEOUT, waiting).await;

@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::counters::{BrokerCounters, TopicCounters, p99};
+use super::counters::{BrokerCounters, TopicCounters, quantile};
 
 /// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(10);
@@ -27,6 +27,7 @@ pub(super) struct BrokerRates {
     pub(super) records_in: f64,
     pub(super) bytes_in: f64,
     pub(super) bytes_out: f64,
+    pub(super) produce_median_ms: Option<f64>,
     pub(super) produce_p99_ms: Option<f64>,
     /// Records per second by topic.
     pub(super) topics: BTreeMap<String, f64>,
@@ -72,11 +73,14 @@ impl BrokerSamples {
             let before = first.topics.get(name).map_or(0.0, |before| before.records_in);
             (name.clone(), rate(before, counters.records_in))
         };
+        let produce_ms =
+            |share| quantile(share, &first.produce_durations, &last.produce_durations).map(|it| it * 1000.0);
         Some(BrokerRates {
             records_in: rate(first.records_in, last.records_in),
             bytes_in: rate(first.bytes_in, last.bytes_in),
             bytes_out: rate(first.bytes_out, last.bytes_out),
-            produce_p99_ms: p99(&first.produce_durations, &last.produce_durations).map(|p99| p99 * 1000.0),
+            produce_median_ms: produce_ms(0.5),
+            produce_p99_ms: produce_ms(0.99),
             topics: last.topics.iter().map(topic_rate).collect(),
         })
     }

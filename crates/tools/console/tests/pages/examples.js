@@ -1,6 +1,11 @@
 /** Responses of a cluster with three metadata nodes and three brokers. */
 
 const now = 1797596284000;
+const link = (roundTripMs, lossRatio = 0, silenceMs = 200) => ({ roundTripMs, lossRatio, silenceMs });
+const delays = {
+  101: { syncMs: 1.2, diskWaitMs: 0, timerDelayMs: 1.1, links: { 102: link(8, 0.1), 103: link(null, null, 4000) } },
+  102: { syncMs: 60, diskWaitMs: 0, timerDelayMs: null, links: { 101: link(0.4) } },
+};
 const broker = (brokerId, status = 'ONLINE') => ({
   brokerId,
   url: `http://localhost:${7980 + brokerId}`,
@@ -17,6 +22,8 @@ const broker = (brokerId, status = 'ONLINE') => ({
   bytesIn: 1e6,
   bytesOut: 2e6,
   produceP99Ms: 4.1,
+  produceMedianMs: status === 'ONLINE' ? 2.4 : null,
+  delays: status === 'ONLINE' ? delays[brokerId] : null,
 });
 const node = (nodeId, state = 'FOLLOWER') => ({
   nodeId,
@@ -30,11 +37,11 @@ const node = (nodeId, state = 'FOLLOWER') => ({
   storage: 'sqlite',
   hasVote: true,
 });
-const stop = (process, canStop = true) => ({
+const stop = (process, answer = 'YES', reason = 'all partitions keep enough in-sync replicas') => ({
   id: 1,
   process,
-  canStop,
-  reason: 'all partitions keep enough in-sync replicas',
+  answer,
+  reason,
 });
 
 export const topic = {
@@ -124,14 +131,44 @@ export const overview = {
       subject: 'billing',
       text: 'billing is 72 s behind (17,468 records) because member worker-3 is stuck; it has not committed orders:1 for 70 s',
       next: ['dmq group describe billing'],
+      runbook: 'docs/operate/runbooks.md#group-behind',
+      resource: { type: 'GROUP', name: 'billing' },
+    },
+    {
+      kind: 'BROKER_DEMOTED',
+      severity: 'WARNING',
+      subject: 'broker 102',
+      text: 'broker 102 is demoted, because its disk needs 60 ms for a sync',
+      next: ['dmq broker describe 102'],
+      runbook: 'docs/operate/runbooks.md#broker-demoted',
+    },
+    {
+      kind: 'WRITES_SLOW',
+      severity: 'WARNING',
+      subject: 'orders',
+      text: 'writes to orders wait 70 ms for broker 102',
+      next: ['dmq topic describe orders'],
+      runbook: 'docs/operate/runbooks.md#writes-slow',
+      causedBy: 1,
+      resource: { type: 'TOPIC', name: 'orders' },
+    },
+    {
+      kind: 'TRANSACTION_OPEN',
+      severity: 'WARNING',
+      subject: 'refund-batch-7',
+      text: 'the transaction refund-batch-7 has been open for 4 min',
+      next: ['dmq transaction abort refund-batch-7'],
+      runbook: 'docs/operate/runbooks.md#transaction-open',
+      resource: { type: 'TRANSACTIONAL_ID', name: 'refund-batch-7' },
     },
   ],
+  features: { schemas: true },
   stops: [
     stop('metadata node 1'),
     stop('metadata node 2'),
     stop('metadata node 3'),
-    stop('broker 101'),
-    stop('broker 102', false),
+    stop('broker 101', 'WITH_OUTAGE', '1 partition of clicks has no other replica'),
+    stop('broker 102', 'NO'),
     stop('broker 103'),
   ],
   nodes: [node(1, 'LEADER'), node(2), { nodeId: 3, url: 'http://localhost:9093', error: 'connection refused' }],
@@ -185,6 +222,21 @@ const queue = (name, counts) => ({
   paused: false,
   brokerId: 101,
   ...counts,
+});
+
+const usage = (clientId, values) => ({
+  user: 'User:alice',
+  clientId,
+  brokers: [101],
+  connections: 1,
+  bytesInPerSecond: 0,
+  bytesOutPerSecond: 0,
+  requestsPerSecond: 12,
+  connectionsPerMinute: 0,
+  producerIdsPerMinute: 0,
+  throttledPercent: 0,
+  refusals: [],
+  ...values,
 });
 
 /** The responses by their paths. */
@@ -375,6 +427,20 @@ export const responses = [
     '/api/v1/connections',
     {
       missingBrokers: [],
+      usage: [
+        usage('checkout-7', { bytesInPerSecond: 4.2e6, throttledPercent: 35 }),
+        usage('worker-3', { bytesOutPerSecond: 9e5 }),
+        usage('export', {
+          refusals: [
+            {
+              error: 'TOPIC_AUTHORIZATION_FAILED',
+              resource: { type: 'TOPIC', name: 'payroll' },
+              count: 120,
+              forMs: 60000,
+            },
+          ],
+        }),
+      ],
       clients: [
         {
           client: { clientId: 'checkout-7', host: '10.0.4.21', user: 'User:alice', software: 'librdkafka/2.6.0' },
@@ -474,7 +540,7 @@ export const responses = [
       version: 48131,
       topics: [
         ['orders', 2],
-        ['__consumer_offsets', 3],
+        ['clicks', 3],
       ],
       brokers: [
         [101, '33222'],
@@ -551,7 +617,13 @@ export const responses = [
     '/api/v1/groups/billing',
     {
       ...group,
-      explanation: { healthy: false, text: overview.problems[0].text, next: overview.problems[0].next },
+      explanation: {
+        healthy: false,
+        text: overview.problems[0].text,
+        next: overview.problems[0].next,
+        record: { topic: 'orders', partition: 1, offset: 90 },
+        notes: ['The group has more members than partitions of refunds.'],
+      },
       stateText: 'stable',
       protocol: 'range',
       generation: 14,

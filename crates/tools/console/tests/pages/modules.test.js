@@ -11,15 +11,15 @@ const { area, ceiling, labels, line, replicas, timeTicks } = await import('../..
 const { recordBody, resetBody } = await import('../../assets/actions.js');
 const { restoreSettings } = await import('../../assets/settings.js');
 const { forecast } = await import('../../assets/group.js');
-const { pretty } = await import('../../assets/records.js');
-const { parseRecords, shown } = await import('../../assets/decoding.js');
+const { fieldsOf, searchedField } = await import('../../assets/columns.js');
+const { parseRecords, pretty, shown } = await import('../../assets/decoding.js');
 const { difference } = await import('../../assets/difference.js');
 const { entries } = await import('../../assets/quorum.js');
 const { summarize } = await import('../../assets/report.js');
 const { newestFirst, partitionOfKey, search } = await import('../../assets/search.js');
 const { guarantees, headline, verdict } = await import('../../assets/drills.js');
 const { elections, lanes, messages } = await import('../../assets/elections.js');
-const { eventSource, mergeEvents, rebalanceEvent } = await import('../../assets/events.js');
+const { eventSource, mergeEvents, mergeRebalances, rebalanceEvent } = await import('../../assets/events.js');
 const { eventsNear, lastEvent } = await import('../../assets/past.js');
 const { paths } = await import('../../assets/failover.js');
 const { auditLog, combined } = await import('../../assets/audit.js');
@@ -420,6 +420,38 @@ test('a rebalance is read from a line of a log file', () => {
   assert.deepEqual(rebalanceEvent({ process: 'broker-101', time: 1, message: 'slow disk' }), []);
 });
 
+test('repeated rebalances of a group are one row', () => {
+  const events = [
+    ['a', 900],
+    ['b', 899],
+    ['a', 895],
+    ['a', 800],
+    ['a', 100],
+  ].map(([text, seconds]) => ({ text, time: seconds * 1000, note: '' }));
+  assert.deepEqual(
+    mergeRebalances(events).map(it => it.text),
+    ['a 3 times', 'b', 'a'],
+  );
+});
+
+test('fields keep their digits, and a search names its field', () => {
+  const row = {
+    key: null,
+    value: { text: '{"id":9007199254740993,"a":{"b":["x 1",12.50]}}' },
+    headers: [{ key: 'h', value: null }],
+  };
+  assert.deepEqual(Object.fromEntries(fieldsOf(row)), {
+    'value.id': '9007199254740993',
+    'value.a.b.0': 'x 1',
+    'value.a.b.1': '12.50',
+    'header.h': 'null',
+  });
+  assert.deepEqual(
+    ['value.id >= 5', 'x 1', 'value=1', ''].map(text => searchedField(text, [row])),
+    ['value.id', 'value.a.b.0', undefined, undefined],
+  );
+});
+
 test('a minute is explained by its failures', () => {
   const event = (seconds, state, isRoutine = false) => ({ time: seconds * 1000, state, isRoutine });
   const events = [
@@ -589,6 +621,7 @@ test('the end of a lag is predicted', () => {
     `At the speed of the last minutes, it catches up at ${format.moment(250000)}.`,
   );
   assert.equal(after(100, 160, 220), 'The lag grows by 60 s per minute.');
+  assert.equal(after(100, 165), 'The lag grows by 60 s per minute.');
   assert.match(after(100, 100), /does not change/);
   // It keeps up, or there is no second value.
   for (const lags of [[500, 30], [500], [null, null], []]) assert.equal(after(...lags), null);

@@ -62,6 +62,7 @@ async function show(page) {
 }
 
 const search = text => new URLSearchParams(text);
+const links = () => [...root.elements()].map(element => element.getAttribute('href'));
 
 test('the overview begins with an answer', async () => {
   const text = await show(pages.overviewPage());
@@ -70,13 +71,12 @@ test('the overview begins with an answer', async () => {
     'worker-3 is stuck',
     'leads 45 partitions',
     '17,468',
-    'Replicas of 134 partitions',
+    'Replicas of 5 partitions',
     '1 MB/s',
   ]) {
     assert.ok(text.includes(part), `${part} is missing in ${text}`);
   }
-  const links = [...root.elements()].map(element => element.getAttribute('href'));
-  assert.ok(links.includes('/groups/billing') && links.includes('/topics/orders'));
+  assert.ok(links().includes('/groups/billing') && links().includes('/topics/orders'));
 });
 
 test('the first request of a list is the one that the console preloads', async () => {
@@ -183,7 +183,7 @@ test('a group shows why it is behind', async () => {
   for (const part of [
     'because member worker-3 is stuck.',
     'It has not committed orders:1',
-    'worker-3 has sent no request since',
+    'more members than partitions',
     'Generation 14 with 2 members',
     'Lag over time',
     'Lag by partition',
@@ -192,7 +192,46 @@ test('a group shows why it is behind', async () => {
     'unknown',
   ])
     assert.ok(text.includes(part), `${part} is missing in ${text}`);
-  assert.ok(!text.includes('Skip this record'), 'a silent member is not stuck because of its record');
+});
+
+test('only the explanation of a group names a record or a transaction', async t => {
+  const [, group] = responses.find(([path]) => path === '/api/v1/groups/billing');
+  const { explanation, members } = group;
+  t.after(() => Object.assign(group, { explanation, members }));
+  group.members = [];
+  assert.match(await show(pages.groupPage('billing')), /Skip this record/);
+  assert.ok(links().includes('/topics/orders?partition=1&offset=90'));
+  Object.assign(group, { members, explanation: { ...explanation, record: undefined, transactionalId: 'refund 7' } });
+  assert.doesNotMatch(await show(pages.groupPage('billing')), /Skip this record|View the record/);
+  assert.ok(links().includes('/transactions?filter=refund+7'));
+});
+
+test('problems have their resource, their runbook and their cause', async () => {
+  app.overview.problems.push({ kind: 'NEW_KIND', severity: 'ERROR', subject: 'x', text: 'x is new', next: [] });
+  assert.match(
+    await show(pages.overviewPage()),
+    /Runbook: docs\/operate\/runbooks.md#broker-demoted.*As a result: Writes to orders.*x is new\./s,
+  );
+  assert.ok(links().includes('/transactions?filter=refund-batch-7'));
+  assert.match(await show(pages.brokerPage('101')), /with an outage\..*1 partition of clicks/s);
+});
+
+test('the sidebar lists features that are in use or have a problem', async () => {
+  await show(pages.quorumPage(search('')));
+  assert.deepEqual(
+    ['/schemas', '/transactions', '/moves', '/mirrors', '/users'].filter(path => links().includes(path)),
+    ['/schemas', '/transactions'],
+  );
+});
+
+test('the parts of a write and the links are shown, or are unknown', async () => {
+  const text = await show(pages.brokersPage());
+  for (const part of [
+    /Write to 101\s*2.4 ms, p99 4.1 ms\s*leader 101\s*1.2 ms\s*follower 102\s*60 ms\s*≤ 8 ms\s*follower 103\s*unknown\s*unknown/,
+    /8 ms\s*10 % lost\s*unknown\s*silent for 4.0 s/,
+    /Stopping broker 101 causes an outage: 1 partition of clicks/,
+  ])
+    assert.match(text, part);
 });
 
 test('a streams group shows its tasks, or why it is not ready', async () => {
@@ -255,7 +294,15 @@ test('lists, brokers, quorum and timeline are shown', async () => {
     ],
     [
       pages.connectionsPage(),
-      ['3 clients connected.', '2 × unknown software', '1 × librdkafka/2.6.0', 'checkout-7 at 10.0.4.21'],
+      [
+        '3 clients connected.',
+        '2 × unknown software',
+        '1 × librdkafka/2.6.0',
+        'checkout-7 at 10.0.4.21',
+        '4.2 MB',
+        '35 %',
+        'Refused 120 times in 60 s: TOPIC_AUTHORIZATION_FAILED for the topic payroll',
+      ],
     ],
     [pages.jobsPage(), ['2 dead jobs in 2 queues.', 'mail30207']],
     [
@@ -332,9 +379,8 @@ test('topics, groups and brokers are shown at an earlier time, which links keep'
     const text = await show(pages.earlierPage(section, name, at));
     for (const part of parts) assert.ok(text.includes(part), `${part} is missing in ${text}`);
   }
-  const links = [...root.elements()].map(element => element.getAttribute('href'));
   for (const link of [`/topics?at=${at}`, `/logs?until=${at}`, '/groups/billing'])
-    assert.ok(links.includes(link), link);
+    assert.ok(links().includes(link), link);
   assert.ok(
     (await show(pages.earlierPage('groups', 'billing', at + 600_000))).includes('the lag of billing was not recorded.'),
   );

@@ -43,7 +43,7 @@ const BROKER_PARTS: &[Part] = &[
 /// The files in `cluster/` that any metadata node provides.
 const METADATA_PARTS: &[Part] = &[
     ("metadata.json", routes::GET_CLUSTER.path, ""),
-    ("problems.json", "/api/v1/problems", ""),
+    ("problems.json", routes::LIST_PROBLEMS.path, ""),
     ("history.json", routes::GET_HISTORY.path, "?limit=1000"),
 ];
 

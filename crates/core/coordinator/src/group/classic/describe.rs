@@ -33,6 +33,10 @@ impl ClassicGroup {
         }
     }
 
+    pub(crate) fn session_timeouts(&self) -> impl Iterator<Item = (&MemberId, i32)> {
+        self.members.iter().map(|(id, member)| (id, member.session_timeout_ms))
+    }
+
     fn waiting_for(&self) -> Vec<MemberId> {
         match self.phase {
             Phase::Empty => Vec::new(),

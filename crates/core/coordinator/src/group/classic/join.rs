@@ -119,6 +119,7 @@ impl ClassicGroup {
             self.static_members.insert(instance_id.clone(), member_id.clone());
             self.has_unwritten_ids = true;
         }
+        ctx.departures.note_join(&self.id, &member_id, ctx.now);
         let member = Member::new(request, ctx.memory.charge(0));
         self.protocols.add(&member);
         self.members.insert(member_id.clone(), member);

@@ -1,5 +1,7 @@
 //! LeaveGroup: members leave or are removed.
 
+use common::DepartureReason;
+
 use super::group::{ClassicGroup, Phase};
 use crate::{
     GroupError,
@@ -34,7 +36,7 @@ impl ClassicGroup {
             return Ok(());
         }
         self.check_member(&member_id, leaving.group_instance_id.as_ref())?;
-        self.remove_member(ctx, &member_id);
+        self.remove_member(ctx, &member_id, DepartureReason::Left);
         Ok(())
     }
 }

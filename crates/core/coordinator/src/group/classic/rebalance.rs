@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, mem};
 
-use common::Mutant;
+use common::{DepartureReason, Mutant};
 use kafka_wire::consumer_protocol::Subscription;
 
 use super::{
@@ -82,7 +82,7 @@ impl ClassicGroup {
         };
         let late: Vec<MemberId> = self.members.keys().filter(is_late).cloned().collect();
         for member_id in late {
-            self.remove_member(ctx, &member_id);
+            self.remove_member(ctx, &member_id, DepartureReason::RebalanceTimeout);
         }
         if !self.members.is_empty() && !self.leader_has_joined() {
             // All members are static, and none has joined. Wait until one joins or their sessions
@@ -153,8 +153,15 @@ impl ClassicGroup {
     }
 
     /// Removes a member and rejects its waiting requests.
-    pub(super) fn remove_member(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
+    pub(super) fn remove_member(
+        &mut self,
+        ctx: &mut Context<'_>,
+        member_id: &MemberId,
+        reason: DepartureReason,
+    ) {
         let Some(member) = self.members.remove(member_id) else { return };
+        let client = (member.client_id.as_str(), member.rebalance_timeout_ms);
+        ctx.departures.note((&self.id, member_id), client, reason, ctx.now);
         self.protocols.remove(&member);
         if let Some(instance_id) = &member.instance_id {
             self.static_members.remove(instance_id);

@@ -2,6 +2,8 @@
 
 use std::mem;
 
+use common::DepartureReason;
+
 use super::group::{ClassicGroup, Phase};
 use crate::{MemberId, context::Context};
 
@@ -17,7 +19,7 @@ impl ClassicGroup {
         if waits && !member.is_new {
             return self.restart_session(ctx, member_id);
         }
-        self.remove_member(ctx, member_id);
+        self.remove_member(ctx, member_id, DepartureReason::SessionTimeout);
         self.rebalance(ctx);
     }
 
@@ -27,7 +29,7 @@ impl ClassicGroup {
             return;
         }
         for member_id in mem::take(&mut self.pending_syncs) {
-            self.remove_member(ctx, &member_id);
+            self.remove_member(ctx, &member_id, DepartureReason::RebalanceTimeout);
         }
         self.rebalance(ctx);
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use common::CollectTree;
+use common::{CollectTree, DepartureReason};
 use kafka_wire::consumer_protocol::Subscription;
 
 use super::{group::ConsumerGroup, heartbeat::distinct, member::Member};
@@ -185,7 +185,7 @@ impl ConsumerGroup {
         let results = results.collect();
         leaving.sort_unstable();
         leaving.dedup();
-        self.remove(ctx, &leaving);
+        self.remove(ctx, &leaving, DepartureReason::Left);
         results
     }
 

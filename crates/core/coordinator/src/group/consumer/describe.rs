@@ -1,6 +1,7 @@
 //! Descriptions of a consumer group for administrators.
 
 use common::Now;
+use kafka_wire::consumer_protocol::Subscription;
 
 use super::group::ConsumerGroup;
 use crate::{
@@ -45,7 +46,11 @@ impl ConsumerGroup {
             group_instance_id: member.metadata.instance_id.clone(),
             client_id: member.metadata.client_id.clone(),
             client_host: member.metadata.client_host.clone(),
-            metadata: bytes::Bytes::new(),
+            metadata: Subscription {
+                topics: member.metadata.subscribed_topic_names.iter().map(|it| it.as_str()).collect(),
+                ..Subscription::default()
+            }
+            .encode_v2(),
             assignment: encode_assignment(member.assignment_version(), &member.current.assigned, topics),
         });
         GroupDescription {

@@ -97,6 +97,9 @@ impl ConsumerGroup {
         };
         let owned = request.topic_partitions.as_deref().map(Assignment::from);
         self.find_or_add(ctx, &request, &member_id, owned.as_ref())?;
+        if request.member_epoch == 0 {
+            ctx.departures.note_join(&self.id, &member_id, ctx.now);
+        }
         // Counting the preferences visits all members, so it is done only if one of them changes.
         let is_new_preference = self.members.get(&member_id).is_some_and(|member| {
             request.server_assignor.is_some() && request.server_assignor != member.metadata.server_assignor

@@ -1,5 +1,7 @@
 //! Removal of members.
 
+use common::DepartureReason;
+
 use super::{group::ConsumerGroup, member::Member};
 use crate::{
     MemberId,
@@ -25,7 +27,7 @@ impl ConsumerGroup {
             ctx.timers.cancel(Timer::Step(self.id.clone(), member_id.clone()));
             self.restart_session(ctx, &member_id);
         } else {
-            self.remove(ctx, std::slice::from_ref(&member_id));
+            self.remove(ctx, std::slice::from_ref(&member_id), DepartureReason::Left);
         }
         Ok(MemberUpdate {
             member_id,
@@ -36,8 +38,12 @@ impl ConsumerGroup {
     }
 
     /// Removes members, so that their partitions become free.
-    pub(super) fn remove(&mut self, ctx: &mut Context<'_>, member_ids: &[MemberId]) {
+    pub(super) fn remove(&mut self, ctx: &mut Context<'_>, member_ids: &[MemberId], reason: DepartureReason) {
         for member_id in member_ids {
+            if let Some(Member { metadata, .. }) = self.members.get(member_id) {
+                let client = (metadata.client_id.as_str(), metadata.rebalance_timeout_ms);
+                ctx.departures.note((&self.id, member_id), client, reason, ctx.now);
+            }
             ctx.cancel_member_timers(&self.id, member_id);
             self.write_member_tombstones(ctx, member_id);
         }

@@ -1,5 +1,7 @@
 //! Member timeouts, and changes that originate outside the group.
 
+use common::DepartureReason;
+
 use super::{group::ConsumerGroup, target::TargetChange};
 use crate::{MemberId, context::Context, group::members::MemberState, timers::Timer};
 
@@ -16,7 +18,7 @@ impl ConsumerGroup {
             *id == member_id || ctx.timers.is_due(&session, ctx.now.monotonic_ms)
         };
         let gone: Vec<MemberId> = self.members.keys().filter(has_ended).cloned().collect();
-        self.remove(ctx, &gone);
+        self.remove(ctx, &gone, DepartureReason::SessionTimeout);
     }
 
     /// Removes a member that has not revoked partitions within its rebalance timeout. A classic
@@ -26,7 +28,7 @@ impl ConsumerGroup {
             member.is_classic() || member.current.state == MemberState::UnrevokedPartitions
         });
         if is_late {
-            self.remove(ctx, std::slice::from_ref(member_id));
+            self.remove(ctx, std::slice::from_ref(member_id), DepartureReason::RebalanceTimeout);
         }
     }
 

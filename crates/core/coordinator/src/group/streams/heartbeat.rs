@@ -46,6 +46,9 @@ impl StreamsGroup {
         self.note_shutdown(ctx, request);
         self.update_epoch(ctx, has_changed);
         self.assign_if_due(ctx);
+        if request.member_epoch == 0 {
+            ctx.departures.note_join(&self.id, member_id, ctx.now);
+        }
         let is_new = self.reconcile(ctx, member_id, owned.as_ref()) || request.member_epoch == 0;
         self.restart_session(ctx, member_id);
         self.reply(ctx, request, owned.as_ref(), is_new)

@@ -1,5 +1,7 @@
 //! Members that leave or time out, and requests to shut down.
 
+use common::DepartureReason;
+
 use super::{assignor::MemberTasks, group::StreamsGroup, tasks::CurrentTasks};
 use crate::{
     MemberId,
@@ -31,7 +33,7 @@ impl StreamsGroup {
             self.write_current(ctx, member_id, &away);
             self.restart_session(ctx, member_id);
         } else {
-            self.write_member_tombstones(ctx, member_id);
+            self.remove(ctx, member_id, DepartureReason::Left);
             self.update_epoch(ctx, true);
             self.assign_if_due(ctx);
         }
@@ -51,7 +53,7 @@ impl StreamsGroup {
     }
 
     /// Removes a member whose session has ended, or that has not revoked its tasks in time.
-    pub(crate) fn timed_out(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
+    pub(crate) fn timed_out(&mut self, ctx: &mut Context<'_>, member_id: &MemberId, reason: DepartureReason) {
         if !self.members.contains_key(member_id) {
             return;
         }
@@ -60,8 +62,16 @@ impl StreamsGroup {
         if !ctx.timers.is_set(&Timer::Assignment(self.id.clone())) {
             ctx.set_timer(Timer::Assignment(self.id.clone()), 0);
         }
-        self.write_member_tombstones(ctx, member_id);
+        self.remove(ctx, member_id, reason);
         self.update_epoch(ctx, true);
+    }
+
+    fn remove(&mut self, ctx: &mut Context<'_>, member_id: &MemberId, reason: DepartureReason) {
+        if let Some(metadata) = self.members.get(member_id).map(|it| &it.metadata) {
+            let client = (metadata.client_id.as_str(), metadata.rebalance_timeout_ms);
+            ctx.departures.note((&self.id, member_id), client, reason, ctx.now);
+        }
+        self.write_member_tombstones(ctx, member_id);
     }
 
     pub(super) fn restart_session(&self, ctx: &mut Context<'_>, member_id: &MemberId) {

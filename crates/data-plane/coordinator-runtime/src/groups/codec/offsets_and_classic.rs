@@ -1,7 +1,7 @@
 //! Offset records, and records of groups that use the classic protocol.
 
 use common::{Offset, TopicId, pool::Owner};
-use coordinator::records::{GroupMetadataMember, GroupMetadataValue, OffsetCommitValue};
+use coordinator::records::{GroupMetadataMember, GroupMetadataValue, OffsetCommitValue, SkippedRecords};
 use kafka_wire::group_records::{self as wire, group_metadata::MemberMetadata};
 use uuid::Uuid;
 
@@ -36,6 +36,7 @@ impl Value for Legacy {
             expire_timestamp_ms: None,
             topic_id: None,
             owner: Owner::Cluster,
+            skipped: SkippedRecords::default(),
         })
     }
 }
@@ -46,7 +47,7 @@ impl Value for OffsetCommitValue {
     /// Kafka reads an expiry time only in version 1, which has neither a topic id nor an owner.
     fn version(&self) -> i16 {
         match (self.expire_timestamp_ms, self.topic_id) {
-            _ if self.owner != Owner::Cluster => TAGGED_VERSION,
+            _ if self.owner != Owner::Cluster || self.skipped.count > 0 => TAGGED_VERSION,
             (Some(_), _) => 1,
             (None, Some(_)) => TAGGED_VERSION,
             (None, None) => 3,
@@ -63,6 +64,8 @@ impl Value for OffsetCommitValue {
             topic_id: self.topic_id.map_or(Uuid::nil(), |id| id.0),
             owner_digest: self.owner.to_digest(),
             expire_timestamp_ms: self.expire_timestamp_ms.unwrap_or(NO_TIME),
+            skipped_records: self.skipped.count,
+            skipped_at_ms: self.skipped.at_ms,
         }
     }
 
@@ -76,6 +79,7 @@ impl Value for OffsetCommitValue {
                 .into_iter()
                 .find(|ms| *ms != NO_TIME),
             owner: Owner::from_digest(value.owner_digest),
+            skipped: SkippedRecords { count: value.skipped_records, at_ms: value.skipped_at_ms },
             topic_id: (!value.topic_id.is_nil()).then_some(TopicId(value.topic_id)),
         }
     }

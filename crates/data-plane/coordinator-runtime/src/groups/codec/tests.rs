@@ -21,6 +21,7 @@ fn offset(expire_timestamp_ms: Option<i64>, topic_id: Option<TopicId>, owner: Ow
         topic: TopicName::new("orders").unwrap(),
         partition: 3,
         value: Some(OffsetCommitValue {
+            skipped: Default::default(),
             offset: Offset(42),
             leader_epoch: if expire_timestamp_ms.is_some() { -1 } else { 5 },
             metadata: "mine".into(),

@@ -13,11 +13,14 @@ use auth::{ClientSession, Permissions};
 use bytes::Bytes;
 use common::{CertificateName, ListenerName};
 use kafka_wire::{
-    EncodeError, RequestHeader, encode_response,
+    EncodeError, RequestHeader, encode_response_with_error,
     frame::{Frame, Piece},
 };
 use metadata_client::{Call, CallError};
-use record_service::clients::{BrokerEvidence, ClientIdentity, ConnectionInfo};
+use record_service::{
+    clients::{BrokerEvidence, ClientIdentity, ConnectionInfo},
+    usage::ClientMeter,
+};
 use replica_manager::replication::FollowerHandshake;
 use runtime::{StopSignal, budget::Reservation, lock::abort_if_poisoned};
 use serde::de::DeserializeOwned;
@@ -28,6 +31,7 @@ use crate::{
     Server,
     memory::{Accounts, ConnectionMemory, UNRESERVED_BYTES},
     quotas::RequestQuota,
+    usage::RequestError,
     writer::{EncodedResponse, RequestOutcome},
 };
 
@@ -44,6 +48,8 @@ pub(crate) struct Client {
     pub(crate) permissions: Permissions,
     /// The writer identity, cached with the client id of the connection's first batch.
     pub(crate) writer: OnceLock<Arc<ClientIdentity>>,
+    /// The entry in the table of clients, from the first request on. `None` for a broker.
+    pub(crate) meter: OnceLock<Option<Arc<ClientMeter>>>,
     /// This connection's entry in the list of open connections.
     pub(crate) connection: Arc<ConnectionInfo>,
     /// Ends the client's share sessions when the connection closes.
@@ -92,6 +98,7 @@ pub(crate) struct RequestContext {
     pub(crate) has_stale_metadata: AtomicBool,
     /// Set if the connection ends after the response.
     pub(crate) closing_reason: OnceLock<&'static str>,
+    pub(crate) error: OnceLock<RequestError>,
     pub(crate) arrived: Instant,
     pub(crate) quota: RequestQuota,
 }
@@ -140,7 +147,10 @@ impl RequestContext {
         if throttle_time_ms > 0 {
             response.set_throttle_time_ms(throttle_time_ms);
         }
-        encode_response(self.header.correlation_id, self.header.version, &response)
+        let RequestHeader { correlation_id, version, .. } = self.header;
+        let (frame, error) = encode_response_with_error(correlation_id, version, &response)?;
+        self.record_usage(frame.len(), error);
+        Ok(frame)
     }
 
     /// Joins an encoded response and its records, and keeps memory for all of its bytes.

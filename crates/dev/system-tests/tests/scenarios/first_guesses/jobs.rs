@@ -122,7 +122,7 @@ pub(super) const JOBS: &[Job] = &[
     show(
         "log more for a while",
         "returns to",
-        &["broker log-level 101 debug --for 1s", "node log-level 1 info"],
+        &["broker log-level 101 debug --for 1s", "node log-level 1 debug --for 1s"],
     ),
     show("collect a support bundle", "wrote", &["debug bundle"]),
     // Topics

@@ -50,6 +50,7 @@ const VARYING: &[&str] = &[
     "\"stateText\":",
     "\"lagMs\":",
     "\"staleMs\":",
+    "\"stateMs\":",
     "\"brokerEpoch\":",
     "\"metadataVersion\":",
     "\"revision\":",

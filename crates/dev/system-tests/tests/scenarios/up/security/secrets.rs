@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, path::Path};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures_util::future::join_all;
-use http_api::{route::Server, routes};
+use http_api::{rights::Right, route::Server, routes};
 use local_cluster::wait_for;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, ConnectOptions as _, SqliteConnection, sqlite::SqliteConnectOptions};
@@ -54,6 +54,7 @@ impl Findings {
     async fn add_responses(&mut self, cluster: &SecureCluster) {
         let requests =
             routes::all().filter(|route| route.method == "GET" && route.server != Server::Registry);
+        let requests = requests.filter(|route| route.right != Right::Node);
         let templates: BTreeSet<&str> = requests.map(|route| route.path).collect();
         let mut failed = templates.clone();
         let processes = ["metadataNodes", "brokers"].map(|kind| cluster.up.view[kind].as_array().unwrap());

@@ -1,0 +1,160 @@
+//! Clients that are refused or throttled, or that keep creating producers.
+
+use std::collections::BTreeSet;
+
+use access::ResourceType;
+use http_api::connections::{ClientUsage, Refusal};
+
+use crate::{
+    ClusterObservation, Problem, ProblemKind,
+    finding::{Finding, shorten},
+    text::{broker_names, count, duration, printable, shell_word, with_commas},
+};
+
+/// Errors are a problem once this many have occurred over this time.
+const REFUSALS_MIN: u64 = 3;
+const REFUSED_FOR_MS: u64 = 20_000;
+
+const THROTTLED_PERCENT_MIN: u64 = 50;
+const PRODUCERS_PER_MINUTE_MIN: u64 = 60;
+
+/// Tools probe with these requests, and continue if they fail.
+const ADMINISTRATION: [&str; 9] =
+    ["Describe", "List", "Create", "Delete", "Alter", "Incremental", "Telemetry", "ApiVersions", "GET"];
+
+/// The errors of writes that another problem of the cluster normally explains.
+const CLUSTER_ERRORS: [&str; 4] =
+    ["NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "REQUEST_TIMED_OUT", "KAFKA_STORAGE_ERROR"];
+
+pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
+    let clients = ClientUsage::merge(cluster.reporting().flat_map(|(_, report)| report.clients.clone()));
+    let refusals = clients.iter().flat_map(|client| lasting_refusals(client).map(move |it| (client, it)));
+    let refusals = refusals.filter(|(_, refusal)| refusal.resource.as_ref().is_none_or(cluster.sees));
+    let mut refusals: Vec<_> = refusals.collect();
+    // One missing permission or topic makes several kinds of request fail.
+    let mut seen = BTreeSet::new();
+    refusals.retain(|&(client, it)| seen.insert((&client.user, &client.client_id, &it.error, &it.resource)));
+    refusals.sort_by_key(|(_, refusal)| CLUSTER_ERRORS.contains(&refusal.error.as_str()));
+    let limited = |kind, findings: Vec<Finding>, text: &str| {
+        shorten(findings, |others| {
+            let subject = count(others.len(), "more client");
+            let problem = Problem::new(kind, &subject, format!("{text}: {subject}"));
+            problem.into_warning().with_commands([list()])
+        })
+    };
+    let mut findings =
+        limited(ProblemKind::ClientRefused, refusals.into_iter().map(refused).collect(), "also refused");
+    let throttled = clients.iter().filter_map(throttled).collect();
+    findings.extend(limited(ProblemKind::ClientThrottled, throttled, "also throttled"));
+    let churning = clients.iter().filter_map(many_producers).collect();
+    findings.extend(limited(ProblemKind::TooManyProducers, churning, "also creating many producers"));
+    findings
+}
+
+/// Returns the runs of errors that have lasted, still continue, and keep an application from its
+/// work.
+pub(crate) fn lasting_refusals(client: &ClientUsage) -> impl Iterator<Item = &Refusal> {
+    client.refusals.iter().filter(|it| {
+        let span_ms = it.for_ms.saturating_sub(it.ago_ms);
+        let is_probe =
+            it.request != "ListOffsets" && ADMINISTRATION.iter().any(|word| it.request.contains(word));
+        it.count >= REFUSALS_MIN
+            && span_ms >= REFUSED_FOR_MS
+            && it.ago_ms <= (span_ms / it.count).saturating_mul(3).max(5_000)
+            && !is_probe
+    })
+}
+
+pub(crate) fn is_throttled(client: &ClientUsage) -> bool {
+    client.throttled_percent >= THROTTLED_PERCENT_MIN
+}
+
+/// Returns a name such as `client shipping of User:alice`.
+pub(crate) fn name(client: &ClientUsage) -> String {
+    let name = match client.client_id.as_str() {
+        "" => "a client without an id".to_owned(),
+        id => format!("client {}", printable(id)),
+    };
+    if client.user.is_anonymous() { name } else { format!("{name} of {}", printable(client.user.as_str())) }
+}
+
+/// Returns a sentence about a run of errors, and the commands that show its reason.
+pub(crate) fn describe_refusal(client: &ClientUsage, refusal: &Refusal) -> (String, Vec<String>) {
+    let Refusal { request, error, resource, detail, for_ms, .. } = refusal;
+    // The client ends the handshake with an alert if it does not accept the certificate.
+    if error == "TLS_FAILED" && detail.contains("received fatal alert") {
+        let brokers = broker_names(&refusal.brokers);
+        let text = format!(
+            "clients have rejected the TLS handshake of {brokers} {} in {}: {detail}",
+            count(refusal.count, "time"),
+            duration(*for_ms)
+        );
+        return (printable(&text), vec!["dmq doctor   # checks the certificate of each listener".to_owned()]);
+    }
+    let place = resource
+        .as_ref()
+        .map(|it| format!(" on {} {}", it.resource_type.to_string().to_lowercase(), it.name));
+    let detail = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
+    let text = printable(&format!(
+        "{} has been refused {} in {}: {request}{} fails with {error}{detail}",
+        name(client),
+        count(refusal.count, "time"),
+        duration(*for_ms),
+        place.unwrap_or_default(),
+    ));
+    let command = match resource {
+        _ if error.contains("AUTHORIZATION") || error == "PERMISSION_DENIED" => {
+            "dmq metadata history --since 1h   # changed permissions".to_owned()
+        }
+        _ if error.contains("AUTHENTICAT") => "dmq audit --since 5m   # look for LOGIN_REFUSED".to_owned(),
+        _ if error.contains("FENCED_INSTANCE") => {
+            "dmq group list   # do two consumers have one group.instance.id?".to_owned()
+        }
+        _ if error.contains("PRODUCER_FENCED") || error.contains("PRODUCER_EPOCH") => {
+            "dmq transaction list -o wide   # do two producers have one transactional.id?".to_owned()
+        }
+        _ if error.starts_with("UNKNOWN_TOPIC") => "dmq topic list".to_owned(),
+        Some(it) if it.resource_type == ResourceType::Topic => {
+            format!("dmq topic config {}", shell_word(&it.name))
+        }
+        _ => return (text, vec![list()]),
+    };
+    (text, vec![command, list()])
+}
+
+fn list() -> String {
+    "dmq cluster clients".to_owned()
+}
+
+fn refused((client, refusal): (&ClientUsage, &Refusal)) -> Finding {
+    let (text, commands) = describe_refusal(client, refusal);
+    let problem = Problem::new(ProblemKind::ClientRefused, name(client), text).into_warning();
+    let problem = Problem { resource: refusal.resource.clone(), value: Some(refusal.count), ..problem };
+    let problem = problem.with_commands(commands);
+    if CLUSTER_ERRORS.contains(&refusal.error.as_str()) {
+        Finding::effect(problem, [])
+    } else {
+        problem.into()
+    }
+}
+
+pub(crate) fn describe_throttling(client: &ClientUsage) -> String {
+    format!("{} is throttled by a quota for {} % of the time", name(client), client.throttled_percent)
+}
+
+fn throttled(client: &ClientUsage) -> Option<Finding> {
+    let problem = Problem::new(ProblemKind::ClientThrottled, name(client), describe_throttling(client));
+    let problem = problem.with_value(client.throttled_percent, THROTTLED_PERCENT_MIN).into_warning();
+    is_throttled(client).then(|| problem.with_commands([list(), "dmq quota list".to_owned()]).into())
+}
+
+fn many_producers(client: &ClientUsage) -> Option<Finding> {
+    let rate = Some(client.producer_ids_per_minute).filter(|rate| *rate >= PRODUCERS_PER_MINUTE_MIN)?;
+    let text = format!(
+        "{} requests {} new producer ids per minute; an application should keep one producer",
+        name(client),
+        with_commas(&rate.to_string())
+    );
+    let problem = Problem::new(ProblemKind::TooManyProducers, name(client), text).into_warning();
+    Some(problem.with_value(rate, PRODUCERS_PER_MINUTE_MIN).with_commands([list()]).into())
+}
