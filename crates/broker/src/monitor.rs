@@ -121,6 +121,7 @@ impl Monitor for BrokerMonitor {
                 limits: self.limits.reached(&context.activity),
                 clients: local_report(context.broker_id, &context.activity).clients,
                 groups,
+                transaction_timeouts: context.transactions.recent_timeouts(),
                 replication_factors: explain::replication_factors(
                     context.partitions.services().config().startup().values(),
                 ),

@@ -120,7 +120,7 @@ fn broken_links(cluster: &ClusterObservation<'_>, known: &[Finding]) -> Vec<Find
     })
 }
 
-pub(crate) const SHOW_LINKS: &str = "ss -tni   # on both machines; also check the firewalls and the MTU";
+pub(crate) const SHOW_LINKS: &str = "ss -tni   # on both machines; also check firewalls, MTU and bandwidth";
 pub(crate) const SHOW_DISKS: &str = "iostat -x 1   # on its machine";
 
 /// Reports a symptom for which the controller has not demoted the broker.

@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use access::ResourceType;
-use http_api::connections::{ClientUsage, Refusal};
+use http_api::{
+    connections::{ClientUsage, Refusal},
+    diagnosis::Resource,
+    evidence::TransactionTimeouts,
+};
 
 use crate::{
     ClusterObservation, Problem, ProblemKind,
@@ -42,8 +46,12 @@ pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
             problem.into_warning().with_commands([list()])
         })
     };
-    let mut findings =
-        limited(ProblemKind::ClientRefused, refusals.into_iter().map(refused).collect(), "also refused");
+    let timeouts = cluster.reporting().flat_map(|(_, report)| &report.transaction_timeouts);
+    let timeouts = timeouts.filter_map(timed_out).filter(|it| it.resources().all(cluster.sees));
+    let timeouts = timeouts.map(Finding::from).collect();
+    let mut findings = limited(ProblemKind::TransactionsTimeOut, timeouts, "also timing out");
+    let refusals = refusals.into_iter().map(refused).collect();
+    findings.extend(limited(ProblemKind::ClientRefused, refusals, "also refused"));
     let throttled = clients.iter().filter_map(throttled).collect();
     findings.extend(limited(ProblemKind::ClientThrottled, throttled, "also throttled"));
     let churning = clients.iter().filter_map(many_producers).collect();
@@ -58,7 +66,10 @@ pub(crate) fn lasting_refusals(client: &ClientUsage) -> impl Iterator<Item = &Re
         let span_ms = it.for_ms.saturating_sub(it.ago_ms);
         let is_probe =
             it.request != "ListOffsets" && ADMINISTRATION.iter().any(|word| it.request.contains(word));
+        // Clients drop the connections that they no longer need, also during a handshake.
+        let is_abandoned = it.error == "TLS_FAILED" && it.detail.contains("closed the connection");
         it.count >= REFUSALS_MIN
+            && !is_abandoned
             && span_ms >= REFUSED_FOR_MS
             && it.ago_ms <= (span_ms / it.count).saturating_mul(3).max(5_000)
             && !is_probe
@@ -95,23 +106,35 @@ pub(crate) fn describe_refusal(client: &ClientUsage, refusal: &Refusal) -> (Stri
         .as_ref()
         .map(|it| format!(" on {} {}", it.resource_type.to_string().to_lowercase(), it.name));
     let detail = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
+    let is_denied = error.contains("AUTHORIZATION") || error == "PERMISSION_DENIED";
+    let is_anonymous = is_denied && client.user.is_anonymous();
+    let login = if is_anonymous {
+        "; it is User:ANONYMOUS, because it sent no password and no certificate"
+    } else {
+        ""
+    };
     let text = printable(&format!(
-        "{} has been refused {} in {}: {request}{} fails with {error}{detail}",
+        "{} has been refused {} in {}: {request}{} fails with {error}{detail}{login}",
         name(client),
         count(refusal.count, "time"),
         duration(*for_ms),
         place.unwrap_or_default(),
     ));
     let command = match resource {
-        _ if error.contains("AUTHORIZATION") || error == "PERMISSION_DENIED" => {
-            "dmq metadata history --since 1h   # changed permissions".to_owned()
+        _ if is_anonymous => {
+            "openssl x509 -noout -subject -in users-ca.crt   # clients send only certificates of this CA"
+                .to_owned()
+        }
+        _ if is_denied => "dmq metadata history --since 1h   # have its permissions changed?".to_owned(),
+        Some(it) if it.resource_type == ResourceType::Topic && CLUSTER_ERRORS.contains(&error.as_str()) => {
+            format!("dmq topic describe {}   # its leaders and replicas", shell_word(&it.name))
         }
         _ if error.contains("AUTHENTICAT") => "dmq audit --since 5m   # look for LOGIN_REFUSED".to_owned(),
         _ if error.contains("FENCED_INSTANCE") => {
             "dmq group list   # do two consumers have one group.instance.id?".to_owned()
         }
         _ if error.contains("PRODUCER_FENCED") || error.contains("PRODUCER_EPOCH") => {
-            "dmq transaction list -o wide   # do two producers have one transactional.id?".to_owned()
+            "dmq transaction list -o wide   # after a timeout, or if two producers have one id".to_owned()
         }
         _ if error.starts_with("UNKNOWN_TOPIC") => "dmq topic list".to_owned(),
         Some(it) if it.resource_type == ResourceType::Topic => {
@@ -120,6 +143,22 @@ pub(crate) fn describe_refusal(client: &ClientUsage, refusal: &Refusal) -> (Stri
         _ => return (text, vec![list()]),
     };
     (text, vec![command, list()])
+}
+
+/// A producer that has crashed causes one timeout.
+fn timed_out(timeouts: &TransactionTimeouts) -> Option<Problem> {
+    let TransactionTimeouts { transactional_id, count: times, for_ms, timeout_ms } = timeouts;
+    let id = printable(transactional_id);
+    let text = format!(
+        "{} of {id} exceeded transaction.timeout.ms ({}) in {}; each was aborted, which fences its producer",
+        count(*times, "transaction"),
+        duration(*timeout_ms),
+        duration(*for_ms)
+    );
+    let mut problem = Problem::new(ProblemKind::TransactionsTimeOut, id, text).into_warning();
+    problem.resource = Some(Resource::new(ResourceType::TransactionalId, transactional_id));
+    let show = format!("dmq transaction describe {}", shell_word(transactional_id));
+    (*times > 1).then(|| problem.with_value(*times, 1).with_commands([show]))
 }
 
 fn list() -> String {

@@ -3,7 +3,7 @@
 //! A cause needs evidence that has lasted about as long as the effect. Without one, the sentence
 //! has only facts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use access::ResourceType;
 use common::DepartureReason;
@@ -31,6 +31,12 @@ const OBSERVED_MS_MIN: u64 = 20_000;
 
 /// Offsets that stop within this time have stopped together. Clients commit every 5 s by default.
 const SAME_TIME_MS: u64 = 15_000;
+
+/// A member that stays this long has joined, and has had one automatic commit.
+const COMMIT_TIME_MS: u64 = 8_000;
+
+/// The default of `session.timeout.ms`.
+const SESSION_DEFAULT_MS: u64 = 45_000;
 
 /// A group that will catch up within this time has no problem.
 const CATCH_UP_MS: u64 = 300_000;
@@ -77,7 +83,11 @@ pub(crate) fn find(
     case.effect_ms = case.effect_ms.min(case.stopped_ms(slowest).unwrap_or(u64::MAX));
     let cause =
         case.silence().or_else(|| case.refusal()).or_else(|| case.transaction()).or_else(|| case.restarts());
-    let cause = cause.or_else(|| case.membership()).or_else(|| case.throttling()).or_else(|| case.stop());
+    let cause = cause
+        .or_else(|| case.crashes())
+        .or_else(|| case.membership())
+        .or_else(|| case.throttling())
+        .or_else(|| case.stop());
     cause.or_else(|| case.hot_partition()).unwrap_or_else(|| case.rates())
 }
 
@@ -229,12 +239,53 @@ impl Case<'_> {
         let how =
             if mostly(|it| it.reason == DepartureReason::SessionTimeout) { "timed out" } else { "restarted" };
         let text = format!("its members have {how} {times}");
-        match self.stopped().as_slice() {
+        let stopped = self.stopped();
+        // Such members had time for a commit, so the restarts can be routine.
+        if !stopped.is_empty() && mostly(|it| it.stayed_ms >= Some(COMMIT_TIME_MS)) {
+            let (GroupOffset { topic, partition, .. }, ms) = stopped.iter().max_by_key(|(_, ms)| ms)?;
+            let text = format!(
+                "it has committed no progress in {topic}:{partition} for {}. Meanwhile, {text}, and each new one \
+                 reads the same records; they may never commit, or fail before they do",
+                duration(*ms)
+            );
+            return Some(self.because(&text, []));
+        }
+        match stopped.as_slice() {
             // A group that advances loses only a few seconds with each restart.
             [] if interval_ms > SAME_TIME_MS => None,
             [(place, _)] => Some(self.at_record(&format!("{text}, and never pass"), place)),
             _ => Some(self.because(&text, [])),
         }
+    }
+
+    /// A client that returns before the session of its previous member has ended.
+    fn crashes(&self) -> Option<LagCause> {
+        let GroupInfo { members, departures, state_text, .. } = self.group;
+        // Members that wait in JoinGroup send no heartbeats either.
+        let awaited = || members.iter().filter(|it| state_text.contains(&it.member_id));
+        let silent = || awaited().filter_map(|it| Some((&it.client_id, it.silence?)));
+        let session_ms = silent().map(|(_, it)| it.session_timeout_ms).min().unwrap_or(SESSION_DEFAULT_MS);
+        let expired = departures.iter().filter(|it| it.reason == DepartureReason::SessionTimeout);
+        let expired = expired.filter(|it| it.ago_ms <= self.effect_ms);
+        let mut ages: BTreeMap<&String, Vec<u64>> = BTreeMap::new();
+        let all = expired.map(|it| (&it.client_id, it.ago_ms.saturating_add(session_ms)));
+        for (client, ms) in all.chain(silent().map(|(client, it)| (client, it.for_ms))) {
+            ages.entry(client).or_default().push(ms);
+        }
+        let (client, ages) = ages.into_iter().max_by_key(|(_, ages)| ages.len())?;
+        let (first_ms, last_ms) = (*ages.iter().max()?, *ages.iter().min()?);
+        // Members that end together have lost a host.
+        let is_loop = first_ms - last_ms > 5_000 && last_ms <= session_ms.saturating_add(SAME_TIME_MS);
+        let is_blocking = self.group.summary.state != STABLE || self.group.state_ms < OBSERVED_MS_MIN;
+        let text = format!(
+            "{} members of client {} have stopped without leaving in {}, and rebalances wait until their sessions \
+             end; it probably keeps crashing",
+            ages.len(),
+            printable(client),
+            duration(first_ms)
+        );
+        let has_returned = members.iter().any(|it| it.client_id == *client);
+        (is_loop && is_blocking && has_returned && self.has_lasted(first_ms)).then(|| self.because(&text, []))
     }
 
     fn at_record(&self, text: &str, place: &GroupOffset) -> LagCause {
@@ -371,7 +422,11 @@ impl Case<'_> {
         let gained = workload.finished.saturating_sub(workload.written.unwrap_or(0));
         let is_passing =
             workload.backlog.saturating_mul(workload.period_ms) <= gained.saturating_mul(CATCH_UP_MS);
-        LagCause { is_passing, ..self.facts(format!("; {}", workload.describe_with(remedy))) }
+        let mut cause = self.facts(format!("; {}", workload.describe_with(remedy)));
+        cause
+            .commands
+            .push(format!("dmq topic producers {}   # the rate of each client", self.slowest.topic));
+        LagCause { is_passing, ..cause }
     }
 }
 

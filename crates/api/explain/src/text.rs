@@ -81,7 +81,7 @@ pub fn shell_word(name: &str) -> String {
 }
 
 /// Replaces control characters, which could manipulate a terminal.
-pub(crate) fn printable(name: &str) -> String {
+pub fn printable(name: &str) -> String {
     name.chars().map(|char| if char.is_control() { '?' } else { char }).collect()
 }
 

@@ -78,7 +78,7 @@ fn waiting(cluster: &ClusterObservation<'_>, known: &[Finding]) -> Vec<Finding> 
             broker_names(&leaders),
             duration(oldest_ms),
         );
-        let show = awaited.first().or_else(|| leaders.first()).map(|id| format!("dmq logs {id}"));
+        let show = awaited.first().map(|id| format!("dmq logs {id}"));
         let problem =
             Problem::new(ProblemKind::WritesBlocked, subject, text).with_value(partitions as u64, 0);
         let mut finding = Finding::effect_of_brokers(problem.with_commands(show), awaited.iter().copied());

@@ -183,7 +183,7 @@ pub enum ProblemKind {
     BrokerUnreachable,
     /// A process receives nothing from another one that is running.
     LinkBroken,
-    /// A broker keeps restarting, or the controller keeps changing. Value: the number of times.
+    /// Restarts, demotions or elections keep recurring. Value: their number.
     Flapping,
     /// A pool of a broker keeps refusing requests or connections.
     LimitReached,
@@ -207,6 +207,8 @@ pub enum ProblemKind {
     ClientThrottled,
     /// A client keeps creating producers. Value: their number per minute.
     TooManyProducers,
+    /// The transactions of a producer keep timing out. Value: their number.
+    TransactionsTimeOut,
     /// A consumer group is behind. Value and limit: the age of the first unread record in ms.
     GroupBehind,
     /// A consumer group waits for an open transaction. Value and limit: as for `GROUP_BEHIND`.

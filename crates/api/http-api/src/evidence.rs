@@ -29,6 +29,8 @@ pub struct BrokerReport {
     pub clients: Vec<ClientUsage>,
     /// The groups and job queues that the broker coordinates.
     pub groups: GroupReport,
+    /// The transactional ids whose transactions have recently timed out.
+    pub transaction_timeouts: Vec<TransactionTimeouts>,
     /// The start options that set the number of replicas of internal topics.
     #[schema(value_type = BTreeMap<String, String>)]
     pub replication_factors: Configs,
@@ -57,6 +59,20 @@ pub struct WaitingWrites {
     pub partitions: usize,
     /// The age of the oldest write, even if its producer no longer waits.
     pub oldest_ms: u64,
+}
+
+/// Transactions that the coordinator has aborted because they took too long.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TransactionTimeouts {
+    /// The id that they have in common.
+    pub transactional_id: String,
+    /// Their number.
+    pub count: u64,
+    /// The time since the first one began.
+    pub for_ms: u64,
+    /// The `transaction.timeout.ms` of the producer.
+    pub timeout_ms: u64,
 }
 
 /// A pool that is full.

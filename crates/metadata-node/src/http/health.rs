@@ -51,7 +51,7 @@ fn leader(api: &Api) -> Check {
             format!("node {} at {url} leads in term {}", leader.id, hint.term)
         }
         None => format!(
-            "no leader is known in term {}: an election is in progress, or this node cannot reach a majority",
+            "no leader is known in term {}: an election is in progress, or too few nodes are reachable and can vote",
             hint.term
         ),
     };

@@ -57,7 +57,7 @@ impl ProblemResponse {
     pub(crate) fn not_controller(this: NodeId, hint: &LeaderHint) -> Self {
         let Some(leader) = &hint.leader else {
             let detail = "this node is not the controller, and no controller is known: an election is in \
-                          progress, or this node cannot reach a majority";
+                          progress, or too few nodes are reachable and can vote";
             return Self::from_code(ErrorCode::NotController, detail);
         };
         if leader.id == this {

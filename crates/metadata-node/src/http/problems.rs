@@ -120,14 +120,26 @@ async fn probe_links(api: &Api, evidence: &Evidence) -> Vec<(Component, String)>
 
 fn recent_starts(api: &Api) -> Vec<Start> {
     let now_ms = clock::unix_ms();
-    let start = |component, time_ms| Start { component, ago_ms: now_ms.saturating_sub(time_ms) };
-    let mut seen = BTreeSet::new();
+    let start =
+        |component, time_ms| Start { component, ago_ms: now_ms.saturating_sub(time_ms), evidence: None };
+    let (mut seen, mut demoted) = (BTreeSet::new(), BTreeSet::new());
     let mut starts: Vec<Start> = api.consensus.read_changes(|_, changes| {
         let recent =
             changes.latest().take_while(|(time_ms, _)| now_ms.saturating_sub(*time_ms) <= FLAPPING_PERIOD_MS);
         let starts = recent.filter_map(|(time_ms, event)| match event {
             Event::BrokerRegistered { broker } if seen.insert(broker.incarnation_id) => {
                 Some(start(Component::Broker(broker.broker_id), time_ms))
+            }
+            // A demotion can change while it lasts, and counts once.
+            Event::BrokerDemotionChanged { broker_id, demotion, .. } => {
+                let Some(demotion) = demotion else {
+                    demoted.remove(broker_id);
+                    return None;
+                };
+                let evidence = Some(demotion.evidence.clone());
+                demoted
+                    .insert(*broker_id)
+                    .then(|| Start { evidence, ..start(Component::Broker(*broker_id), time_ms) })
             }
             _ => None,
         });

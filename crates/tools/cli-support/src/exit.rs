@@ -147,7 +147,7 @@ pub const QUEUE_ADVICE: &str = "`dmq job list` lists all queues";
 /// Suggests a solution if the error message does not contain one.
 fn advice(error: &CallError) -> Option<&'static str> {
     const START: &str =
-        "is the cluster running? Start one with `dmq up`, or specify another one with --metadata";
+        "is that process running? Start a cluster with `dmq up`, or specify another one with --metadata";
     match error {
         CallError::NoResponse(error) if error.is_connection_refused() => Some(START),
         CallError::NoLeader(error) if error.failures.iter().all(|it| is_connection_refused(it)) => {

@@ -34,13 +34,25 @@ fn blocked_writes_have_a_cause_only_if_the_awaited_broker_has_a_symptom() {
 #[test]
 fn a_loop_of_restarts_is_a_problem_until_it_ends() {
     let texts = |ages: &[u64]| {
-        let start =
-            |seconds: &u64| Start { component: Component::Broker(BrokerId(103)), ago_ms: seconds * 1_000 };
+        let start = |seconds: &u64| Start {
+            component: Component::Broker(BrokerId(103)),
+            ago_ms: seconds * 1_000,
+            evidence: None,
+        };
         let problems = flapping::problems(&ages.iter().map(start).collect::<Vec<_>>());
         problems.into_iter().map(|it| it.text).collect::<Vec<_>>()
     };
     assert_eq!(texts(&[12, 20, 28, 36]), ["broker 103 has started 4 times in 36 s, most recently 12 s ago"]);
     assert_eq!((texts(&[12, 20, 28]).len(), texts(&[42, 50, 58, 66]).len()), (0, 0));
+}
+
+#[test]
+fn a_broker_that_relapses_is_a_problem_between_its_demotions() {
+    let demotion =
+        |ago_ms| Start { component: Component::Broker(BrokerId(102)), ago_ms, evidence: Some("slow".into()) };
+    assert_eq!(flapping::problems(&[demotion(40_000)]), []);
+    let problems = flapping::problems(&[demotion(40_000), demotion(80_000)]);
+    assert_eq!(problems[0].text, "broker 102 has been demoted 2 times in 80 s, most recently 40 s ago: slow");
 }
 
 #[test]

@@ -13,10 +13,11 @@ use http_api::{BrokerInfo, RaftStatus, diagnosis::ClusterTotals};
 use metadata_client::{HttpClient, HttpOptions, api};
 use serde::Serialize;
 use settings::services_json::SecurityMode;
+use tokio::time::timeout;
 use transport::client_url;
 
 use crate::{
-    commands::{raft::QuorumView, up::find_connected},
+    commands::{metadata::recent_changes, raft::QuorumView, up::find_connected},
     connection::ConnectionArgs,
     exit::{Exit, Failure, is_connection_refused},
     output::{Render, Table, count, highlighted, or_dash},
@@ -26,6 +27,11 @@ use crate::{
 /// How long the metadata nodes get to respond. If none does, they get the whole `--timeout`.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Many incidents follow a change, so the latest ones are shown if the history responds at once.
+const CHANGES_PERIOD: Duration = Duration::from_secs(900);
+const CHANGES_TIMEOUT: Duration = Duration::from_millis(500);
+const CHANGES_MAX: usize = 3;
+
 /// Shows the state of the cluster. Fails unless the cluster is known to be healthy.
 pub(crate) async fn show(watch: WatchArgs, connection: &ConnectionArgs) -> Result<(), Failure> {
     let mut health = Ok(());
@@ -33,7 +39,12 @@ pub(crate) async fn show(watch: WatchArgs, connection: &ConnectionArgs) -> Resul
         let (nodes, diagnosis) = diagnose(connection).await?;
         let url = nodes.newest().map(|(_, url)| url).unwrap_or_default();
         let features = api::feature_level().send(&connection.http(), url).await;
-        let status = ClusterView::new(nodes, diagnosis, features.ok().map(|features| features.max_level));
+        let mut status = ClusterView::new(nodes, diagnosis, features.ok().map(|features| features.max_level));
+        if status.controller.is_some() && !connection.output.is_structured() {
+            let client = connection.client()?;
+            let changes = timeout(CHANGES_TIMEOUT, recent_changes(&client, CHANGES_PERIOD)).await;
+            status.changes = changes.ok().and_then(Result::ok).unwrap_or_default();
+        }
         health = status.check();
         Ok::<_, Failure>(status)
     };
@@ -121,6 +132,8 @@ struct ClusterView {
     problems: Vec<String>,
     /// All problems and warnings with their details.
     explanations: Vec<Problem>,
+    #[serde(skip)]
+    changes: Vec<String>,
 }
 
 impl ClusterView {
@@ -143,6 +156,7 @@ impl ClusterView {
             answer,
             problems: errors.map(|problem| problem.text.clone()).collect(),
             explanations: problems,
+            changes: Vec::new(),
         }
     }
 
@@ -240,6 +254,10 @@ impl Render for ClusterView {
         if let Some(totals) = &self.totals {
             writeln!(out)?;
             brokers_table(&totals.brokers).write(out)?;
+        }
+        if !self.changes.is_empty() {
+            writeln!(out, "\nlatest changes (`dmq metadata history` has all):")?;
+            self.changes.iter().take(CHANGES_MAX).try_for_each(|line| writeln!(out, "  {line}"))?;
         }
         self.write_problems(out)?;
         match self.totals.as_ref().filter(|_| self.answer.text.starts_with("Healthy")) {

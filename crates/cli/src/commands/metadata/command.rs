@@ -1,17 +1,24 @@
 //! `dmq metadata`: shows the cluster metadata at any point in time, and the history of changes with
 //! their times and authors. `diff` and `recover` have their own files.
 
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
 
 use clap::{Args, Subcommand};
 use common::BrokerId;
-use explain::history::{DrillRecord, History, HistoryReader, HistoryRow, HistoryView};
+use explain::{
+    history::{DrillRecord, History, HistoryReader, HistoryRow, HistoryView},
+    text::{duration, printable},
+};
 use http_api::{
     ClusterImage, HistoryEntry,
     kv::KeysQuery,
     query::{ClusterQuery, HistoryQuery},
 };
 use metadata_client::{MetadataClient, api};
+use runtime::clock;
 use serde::{Serialize, Serializer};
 
 use super::{diff::DiffArgs, moment::Moment, recover::RecoverArgs};
@@ -174,6 +181,37 @@ impl HistoryArgs {
         }
         Ok(reader.finish())
     }
+}
+
+/// Returns a line for each of the latest changes that users and clients have made in `period`.
+pub(crate) async fn recent_changes(
+    client: &MetadataClient,
+    period: Duration,
+) -> Result<Vec<String>, Failure> {
+    let now_ms = clock::unix_ms();
+    let query = HistoryQuery {
+        from_time: Some(now_ms.saturating_sub(clock::as_ms(period))),
+        ..HistoryQuery::default()
+    };
+    let mut reader =
+        HistoryReader::new(query, HistoryView { limit: 50, is_folded: true, has_minor_rows: false });
+    if let Some(query) = reader.query() {
+        reader.add(client.call(&api::history(&query)).await?);
+    }
+    let is_requested = |row: &HistoryRow| {
+        row.sentence.subject.as_ref().is_none_or(|it| !it.starts_with("topic:__"))
+            && !["broker:", "controller:"].iter().any(|it| row.author.starts_with(it))
+    };
+    let rows = reader.finish().events.into_iter().filter(is_requested);
+    let line = |row: HistoryRow| {
+        printable(&format!(
+            "{} ago: {} ({})",
+            duration(now_ms.saturating_sub(row.time)),
+            row.sentence.line(),
+            row.author
+        ))
+    };
+    Ok(rows.map(line).collect())
 }
 
 #[derive(Serialize)]

@@ -5,4 +5,4 @@ mod diff;
 mod moment;
 mod recover;
 
-pub(crate) use command::MetadataCommand;
+pub(crate) use command::{MetadataCommand, recent_changes};

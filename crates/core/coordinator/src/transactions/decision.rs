@@ -3,6 +3,7 @@
 use common::Token;
 
 use super::{Marker, Reply, TransactionRecord};
+use crate::TransactionalId;
 
 /// Records to append, and the replies and actions that follow once all records that were appended
 /// so far are committed.
@@ -24,4 +25,7 @@ pub enum Action {
     WriteMarker(Marker),
     /// Allocate a few producer ids and send them with [`AddProducerIds`](super::AddProducerIds).
     AllocateProducerIds,
+    /// Report that a transaction was aborted after this timeout, in ms. Clients only see
+    /// that they are fenced.
+    ReportTimeout(TransactionalId, i32),
 }

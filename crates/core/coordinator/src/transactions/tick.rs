@@ -3,7 +3,7 @@
 use common::Now;
 
 use super::{
-    TransactionDecision, TransactionRecord, Transactions, Verdict,
+    Action, TransactionDecision, TransactionRecord, Transactions, Verdict,
     transactional::{ParkedRequest, State},
 };
 use crate::TransactionalId;
@@ -25,8 +25,11 @@ impl Transactions {
             match &mut entry.state {
                 State::Ongoing { deadline_ms, .. } => {
                     *deadline_ms = now.monotonic_ms.saturating_add(ABORT_PAUSE_MS);
+                    let report = Action::ReportTimeout(id.clone(), entry.timeout_ms);
                     // Without a spare producer id, the abort is retried after the delay.
-                    let _ = self.end_transaction(&mut decision, &id, Verdict::Abort, true, now);
+                    if self.end_transaction(&mut decision, &id, Verdict::Abort, true, now).is_ok() {
+                        decision.actions.push(report);
+                    }
                 }
                 State::Ending { .. } => {
                     let is_due = |parked: &mut ParkedRequest| parked.deadline_ms <= now.monotonic_ms;

@@ -147,6 +147,7 @@ impl MarkerSender {
                 Action::WriteMarker(marker) if self.is_holding => self.held.push((marker, coordinator)),
                 Action::WriteMarker(marker) => self.queue.add(marker, coordinator),
                 Action::AllocateProducerIds => self.allocate_producer_ids(coordinator),
+                Action::ReportTimeout(id, timeout_ms) => self.transactions.timeouts().note(id, timeout_ms),
             }
         }
     }

@@ -46,6 +46,7 @@ mod marker_hold;
 mod marker_queue;
 mod marker_sender;
 mod requests;
+mod timeouts;
 mod verifier;
 
 #[cfg(test)]

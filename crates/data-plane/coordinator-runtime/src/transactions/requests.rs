@@ -9,7 +9,10 @@ use replica_manager::Partitions;
 use runtime::{Tasks, budget::PoolCollector, clock, memory::MemoryShare};
 use settings::broker_config;
 
-use super::{PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold};
+use super::{
+    PendingAction, actions::ActionQueue, machine::TransactionMachine, marker_hold::MarkerHold,
+    timeouts::Timeouts,
+};
 use crate::{
     host::{CoordinatorError, Host, Inputs, Stage},
     memory::secondary_bytes_max,
@@ -27,6 +30,7 @@ struct Shared {
     host: Arc<Host<TransactionMachine>>,
     actions: Arc<ActionQueue>,
     markers: MarkerHold,
+    timeouts: Timeouts,
     memory: TransactionMemory,
     config: LiveConfig,
 }
@@ -55,7 +59,17 @@ impl Transactions {
         );
         let inputs = TransactionInputs { config: config.clone(), image: Arc::clone(image) };
         host.follow_leadership(image, partitions, inputs);
-        Self { shared: Arc::new(Shared { host, actions, markers: MarkerHold::default(), memory, config }) }
+        let (markers, timeouts) = Default::default();
+        Self { shared: Arc::new(Shared { host, actions, markers, timeouts, memory, config }) }
+    }
+
+    pub(super) fn timeouts(&self) -> &Timeouts {
+        &self.shared.timeouts
+    }
+
+    /// Returns up to 100 transactional ids whose transactions have recently timed out.
+    pub fn recent_timeouts(&self) -> Vec<http_api::evidence::TransactionTimeouts> {
+        self.shared.timeouts.list()
     }
 
     /// Returns the topic that stores the transactions.

@@ -254,6 +254,7 @@ fn the_time_that_members_stay_shows_why_they_keep_leaving() {
     let poll_seconds = u64::try_from(join("").rebalance_timeout_ms).unwrap() / 1_000;
     for (seconds, cause, has_record) in [
         (1, "and never pass orders:0 at offset 3", true),
+        (8, "they may never commit", false),
         (poll_seconds, "exceed max.poll.interval.ms (10 s)", false),
     ] {
         scenario(async move |cluster| {
@@ -299,6 +300,52 @@ fn an_open_transaction_is_not_a_stuck_member() {
         assert_eq!(waiting.kind, ProblemKind::TransactionOpen, "{waiting:?}");
         let explanation = group(&broker).await.explanation.unwrap();
         assert_eq!((explanation.transactional_id.as_deref(), explanation.record), (Some("refund"), None));
+    });
+}
+
+#[test]
+fn transactions_that_keep_timing_out_are_a_problem() {
+    scenario(async |cluster| {
+        let broker = start_coordinator(cluster, NO_REBALANCE_DELAY).await;
+        for attempt in 0..2 {
+            assert_eq!(problems(cluster).await, [], "attempt {attempt}");
+            let options =
+                TransactionOptions { timeout: Duration::from_secs(10), ..TransactionOptions::new("refund") };
+            let kafka = broker.kafka_cluster(ClusterOptions::default());
+            let mut producer =
+                TransactionalProducer::init(kafka, ProducerOptions::default(), options).await.unwrap();
+            producer.begin().await.unwrap();
+            let record = NewRecord { value: Some(b"x"), ..NewRecord::default() };
+            producer.send("orders", Some(PartitionId(0)), &record).await.unwrap().acked().await.unwrap();
+            sleep_ms(12_000).await;
+        }
+        let problem = only_problem(cluster).await;
+        assert!(
+            problem.text.starts_with("2 transactions of refund exceeded transaction.timeout.ms"),
+            "{problem:?}"
+        );
+        sleep_ms(50_000).await;
+        assert_eq!(problems(cluster).await, []);
+    });
+}
+
+#[test]
+fn a_client_that_crashes_faster_than_its_sessions_end_is_named() {
+    scenario(async |cluster| {
+        let broker = start_coordinator(cluster, NO_REBALANCE_DELAY).await;
+        write(&broker, 10, 0).await;
+        let request =
+            JoinGroupRequest { session_timeout_ms: 45_000, rebalance_timeout_ms: 300_000, ..join("") };
+        let mut client = Client::new(&broker).await;
+        let joined = client.call(3, &request).await;
+        Member::assign(client, joined).await.commit(3).await;
+        for _ in 0..7 {
+            let mut client = Client::new(&broker).await;
+            let _ = tokio::time::timeout(Duration::from_secs(7), client.call(3, &request)).await;
+            sleep_ms(8_000).await;
+        }
+        let problem = only_problem(cluster).await;
+        assert!(problem.text.contains("it probably keeps crashing"), "{problem:?}");
     });
 }
 

@@ -325,6 +325,7 @@ impl World {
                     self.network.push(Message::Marker(marker));
                 }
             }
+            Action::ReportTimeout(..) => {}
             Action::AllocateProducerIds => {
                 let ids = vec![self.new_producer_id(), self.new_producer_id()];
                 self.network.push(Message::Request(Origin::Broker, AddProducerIds { ids }.into()));

@@ -176,6 +176,7 @@ impl TransactionTranscript {
                     .unwrap();
                     self.markers.push(marker);
                 }
+                Action::ReportTimeout(..) => {}
                 Action::AllocateProducerIds => self.out.push_str("the coordinator needs producer ids\n"),
             }
         }
