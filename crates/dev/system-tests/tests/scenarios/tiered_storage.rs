@@ -59,8 +59,8 @@ async fn a_missing_mount_and_a_lost_manifest_are_reported_and_can_be_repaired() 
     }
     cluster.restart("broker-101").await;
     let status = await_status(&shell, 1, "`dmq topic trim").await;
-    let trim = status.split('`').find_map(|part| part.strip_prefix("dmq ")).unwrap();
-    run(&shell, &trim.split(' ').chain(["--execute"]).collect::<Vec<_>>()).await;
+    let trim = status.split('`').find(|part| part.starts_with("dmq topic trim")).unwrap();
+    run(&shell, &trim.split(' ').skip(1).chain(["--execute"]).collect::<Vec<_>>()).await;
     write(&producer(&cluster), TOPIC, 1, 100).await;
     await_copy(&cluster).await;
     await_status(&shell, 0, "healthy").await;
