@@ -56,11 +56,11 @@ groups:
           next: dmq cluster status
 
       - alert: ClientRefused
-        expr: dmq:problem{kind="CLIENT_REFUSED"}
+        expr: dmq:problem{kind=~"CLIENT_REFUSED|CONNECTIONS_FAIL"}
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The requests of {{ $labels.subject }} keep failing."
+          summary: "Requests keep failing: {{ $labels.subject }}."
           runbook: "{{ $labels.runbook }}"
           next: dmq cluster status
 
@@ -85,7 +85,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.subject }} has been behind for 10 minutes."
+          summary: "{{ $labels.subject }} is behind."
           runbook: "{{ $labels.runbook }}"
           next: dmq cluster status
 
@@ -94,12 +94,12 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Partitions have lacked a replica for 10 minutes."
+          summary: "Partitions lack a replica."
           runbook: "{{ $labels.runbook }}"
           next: dmq cluster status
 
       - alert: ClusterProblem
-        expr: dmq:problem{level="error", kind!~"NO_CONTROLLER|NO_LEADER|WRITES_BLOCKED|WRITES_REFUSED|WRITES_SLOW|CLIENT_REFUSED|RECORDS_SKIPPED|DISK_FILLING|GROUP_BEHIND|TRANSACTION_OPEN|UNDER_REPLICATED"}
+        expr: dmq:problem{level="error", kind!~"NO_CONTROLLER|NO_LEADER|WRITES_BLOCKED|WRITES_REFUSED|WRITES_SLOW|CLIENT_REFUSED|CONNECTIONS_FAIL|RECORDS_SKIPPED|DISK_FILLING|GROUP_BEHIND|TRANSACTION_OPEN|UNDER_REPLICATED"}
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -108,7 +108,7 @@ groups:
           next: dmq cluster status
 
       - alert: ClusterWarning
-        expr: dmq:problem{level="warning", kind!~"NO_CONTROLLER|NO_LEADER|WRITES_BLOCKED|WRITES_REFUSED|WRITES_SLOW|CLIENT_REFUSED|RECORDS_SKIPPED|DISK_FILLING|GROUP_BEHIND|TRANSACTION_OPEN|UNDER_REPLICATED"}
+        expr: dmq:problem{level="warning", kind!~"NO_CONTROLLER|NO_LEADER|WRITES_BLOCKED|WRITES_REFUSED|WRITES_SLOW|CLIENT_REFUSED|CONNECTIONS_FAIL|RECORDS_SKIPPED|DISK_FILLING|GROUP_BEHIND|TRANSACTION_OPEN|UNDER_REPLICATED"}
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -98,6 +98,9 @@ fn headline(cluster: &ClusterObservation<'_>, problems: &[Problem], silent: &[&s
     if problems.iter().any(|problem| problem.severity == Severity::Error) {
         return degraded(problems);
     }
+    if let Some(Problem { subject, .. }) = of_kind(ProblemKind::ConnectionsFail).next() {
+        return format!("Some connections of clients to {subject} keep failing.");
+    }
     let refused: Vec<&str> = of_kind(ProblemKind::ClientRefused).map(|it| it.subject.as_str()).collect();
     if let Some(first) = refused.first() {
         let clients = if refused.iter().all(|it| it == first) { first } else { "several clients" };

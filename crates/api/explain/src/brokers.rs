@@ -69,9 +69,12 @@ pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
     // Without a controller, these checks would only repeat the problems of the quorum. With one,
     // a broker is OFFLINE as soon as its heartbeats have failed for longer than an election.
     let has_controller = controller(cluster.nodes).is_some();
+    // A controller does not know when a broker was caught up before its election.
+    let elections = cluster.starts.iter().filter(|it| it.component == Component::Quorum);
+    let elected = elections.map(|it| cluster.now_ms.saturating_sub(it.ago_ms)).max();
     for broker in with_status(BrokerStatus::Online) {
-        let is_behind =
-            broker.last_heartbeat > Some(broker.last_caught_up.unwrap_or(0).saturating_add(SYMPTOM_MS));
+        let caught_up = broker.last_caught_up.or(elected).unwrap_or(0);
+        let is_behind = broker.last_heartbeat > Some(caught_up.saturating_add(SYMPTOM_MS));
         let is_relevant = |check: &&Check| {
             !Check::LINK.contains(&check.name.as_str())
                 || (has_controller && is_behind && check.name == METADATA_CHECK)

@@ -66,12 +66,10 @@ pub(crate) fn lasting_refusals(client: &ClientUsage) -> impl Iterator<Item = &Re
         let span_ms = it.for_ms.saturating_sub(it.ago_ms);
         let is_probe =
             it.request != "ListOffsets" && ADMINISTRATION.iter().any(|word| it.request.contains(word));
-        // Clients drop the connections that they no longer need, also during a handshake.
-        let is_abandoned = it.error == "TLS_FAILED" && it.detail.contains("closed the connection");
         it.count >= REFUSALS_MIN
-            && !is_abandoned
+            && it.error != Refusal::TLS_ABANDONED
             && span_ms >= REFUSED_FOR_MS
-            && it.ago_ms <= (span_ms / it.count).saturating_mul(3).max(5_000)
+            && it.ago_ms <= it.longest_pause_ms.saturating_mul(2).max(5_000)
             && !is_probe
     })
 }
@@ -92,15 +90,19 @@ pub(crate) fn name(client: &ClientUsage) -> String {
 /// Returns a sentence about a run of errors, and the commands that show its reason.
 pub(crate) fn describe_refusal(client: &ClientUsage, refusal: &Refusal) -> (String, Vec<String>) {
     let Refusal { request, error, resource, detail, for_ms, .. } = refusal;
-    // The client ends the handshake with an alert if it does not accept the certificate.
-    if error == "TLS_FAILED" && detail.contains("received fatal alert") {
-        let brokers = broker_names(&refusal.brokers);
-        let text = format!(
-            "clients have rejected the TLS handshake of {brokers} {} in {}: {detail}",
-            count(refusal.count, "time"),
-            duration(*for_ms)
-        );
+    let times = format!("{} in {}", count(refusal.count, "time"), duration(*for_ms));
+    let brokers = broker_names(&refusal.brokers);
+    if error == Refusal::TLS_REJECTED {
+        let text = format!("clients have rejected the TLS handshake of {brokers} {times}: {detail}");
         return (printable(&text), vec!["dmq doctor   # checks the certificate of each listener".to_owned()]);
+    }
+    if error == Refusal::REQUEST_INCOMPLETE {
+        let text = format!(
+            "{brokers} received only a part of a request from {} {times}; the network may lose large packets \
+             (MTU), or the client stops while it sends",
+            name(client)
+        );
+        return (text, vec!["dmq doctor   # on the client's machine; sends a large request".to_owned()]);
     }
     let place = resource
         .as_ref()
@@ -114,10 +116,8 @@ pub(crate) fn describe_refusal(client: &ClientUsage, refusal: &Refusal) -> (Stri
         ""
     };
     let text = printable(&format!(
-        "{} has been refused {} in {}: {request}{} fails with {error}{detail}{login}",
+        "{} has been refused {times}: {request}{} fails with {error}{detail}{login}",
         name(client),
-        count(refusal.count, "time"),
-        duration(*for_ms),
         place.unwrap_or_default(),
     ));
     let command = match resource {
@@ -167,7 +167,13 @@ fn list() -> String {
 
 fn refused((client, refusal): (&ClientUsage, &Refusal)) -> Finding {
     let (text, commands) = describe_refusal(client, refusal);
-    let problem = Problem::new(ProblemKind::ClientRefused, name(client), text).into_warning();
+    let (kind, subject) = match refusal.error.as_str() {
+        Refusal::TLS_REJECTED | Refusal::REQUEST_INCOMPLETE => {
+            (ProblemKind::ConnectionsFail, broker_names(&refusal.brokers))
+        }
+        _ => (ProblemKind::ClientRefused, name(client)),
+    };
+    let problem = Problem::new(kind, subject, text).into_warning();
     let problem = Problem { resource: refusal.resource.clone(), value: Some(refusal.count), ..problem };
     let problem = problem.with_commands(commands);
     if CLUSTER_ERRORS.contains(&refusal.error.as_str()) {

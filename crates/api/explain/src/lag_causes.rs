@@ -443,11 +443,11 @@ fn show_next_record(place: &GroupOffset) -> String {
 fn last_departure(group: &GroupInfo) -> String {
     let Some(Departure { reason, ago_ms, .. }) = group.departures.last() else { return String::new() };
     let how = match reason {
-        DepartureReason::Left => "left",
-        DepartureReason::SessionTimeout => "stopped sending heartbeats",
-        DepartureReason::RebalanceTimeout => "missed a rebalance",
+        DepartureReason::Left => "the last one left",
+        DepartureReason::SessionTimeout => "the last one sent no more heartbeats, and its session ended",
+        DepartureReason::RebalanceTimeout => "the last one missed a rebalance",
     };
-    format!("; the last one {how} {} ago", duration(*ago_ms))
+    format!("; {how} {} ago", duration(*ago_ms))
 }
 
 /// Share groups commit no offsets, and their REST workers are not members.

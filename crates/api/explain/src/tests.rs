@@ -33,6 +33,7 @@ struct TestCluster {
     cluster_configs: Value,
     reports: BTreeMap<BrokerId, Result<BrokerReport, String>>,
     silent_links: Vec<(Component, String)>,
+    starts: Vec<Start>,
     /// The name of a resource that the user may not describe.
     hidden: Option<&'static str>,
 }
@@ -47,6 +48,7 @@ impl TestCluster {
             cluster_configs: json!({}),
             reports: (101..=103).map(|id| (BrokerId(id), Ok(BrokerReport::default()))).collect(),
             silent_links: Vec::new(),
+            starts: Vec::new(),
             hidden: None,
         }
     }
@@ -99,7 +101,7 @@ impl TestCluster {
             has_all_topics: self.hidden.is_none() && !self.cluster_id.is_empty(),
             reports: &self.reports,
             silent_links: &self.silent_links,
-            starts: &[],
+            starts: &self.starts,
             sees: &|resource| Some(resource.name.as_str()) != self.hidden,
         })
     }

@@ -77,9 +77,23 @@ pub struct Refusal {
     pub for_ms: u64,
     /// The time since the last one.
     pub ago_ms: u64,
+    /// The longest time between two of them on one broker.
+    #[serde(default)]
+    pub longest_pause_ms: u64,
     /// The brokers on which it has occurred.
     #[serde(default)]
     pub brokers: Vec<BrokerId>,
+}
+
+impl Refusal {
+    /// The `request` of errors that end a connection.
+    pub const CONNECTION: &str = "Connection";
+    /// Only a part of a request has arrived.
+    pub const REQUEST_INCOMPLETE: &str = "REQUEST_INCOMPLETE";
+    /// The client has disconnected during the handshake, as it does if it needs no connection.
+    pub const TLS_ABANDONED: &str = "TLS_ABANDONED";
+    /// The client has ended the handshake with an alert, usually because of the certificate.
+    pub const TLS_REJECTED: &str = "TLS_REJECTED";
 }
 
 impl ClientUsage {
@@ -106,6 +120,7 @@ impl ClientUsage {
                     same.brokers.extend(refusal.brokers);
                     same.for_ms = same.for_ms.max(refusal.for_ms);
                     same.ago_ms = same.ago_ms.min(refusal.ago_ms);
+                    same.longest_pause_ms = same.longest_pause_ms.max(refusal.longest_pause_ms);
                 }
                 None => self.refusals.push(refusal),
             }

@@ -203,6 +203,9 @@ pub enum ProblemKind {
     TooFewReplicas,
     /// The requests of a client keep failing. Value: their number.
     ClientRefused,
+    /// Clients keep rejecting a broker's TLS handshake, or their requests arrive only in part.
+    /// Value: the number of connections.
+    ConnectionsFail,
     /// A client waits for its quota most of the time. Value: that share, in percent.
     ClientThrottled,
     /// A client keeps creating producers. Value: their number per minute.

@@ -15,6 +15,7 @@ use kafka_client::{Connection, ConnectionOptions};
 use metadata_client::api;
 use runtime::clock;
 use serde::Serialize;
+use tokio::time::timeout;
 
 use super::cluster::status::diagnose;
 use crate::{
@@ -25,6 +26,9 @@ use crate::{
 
 /// How long a Kafka listener may take to respond.
 const LISTENER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// More than a jumbo frame, and less than the limits for a string and for a request before a login.
+const PROBE_BYTES: usize = 30_000;
 
 /// Maximum acceptable clock skew, in ms.
 const CLOCK_DIFFERENCE_MAX: u64 = 2_000;
@@ -51,7 +55,7 @@ pub(crate) async fn run(connection: &ConnectionArgs) -> Result<(), Failure> {
     let mut findings: Vec<Finding> = diagnosis.problems.iter().cloned().map(of_problem).collect();
     if findings.is_empty() {
         let answer = &diagnosis.answer;
-        let text = if answer.healthy { "the cluster is healthy" } else { &answer.text };
+        let text = if answer.healthy { "the cluster reports no problem" } else { &answer.text };
         findings.push(Finding { severity: answer.severity, text: text.to_owned(), next: Vec::new() });
     }
     for node in nodes.observed() {
@@ -114,11 +118,22 @@ fn try_listeners(broker: &BrokerInfo) -> impl Iterator<Item = impl Future<Output
     // A registration without a list has one listener.
     let names = broker.listeners.iter().map(|it| it.name.clone()).chain([ListenerName::PLAINTEXT]);
     names.zip(broker.kafka_addresses()).map(|(listener, address)| async {
-        let options =
-            ConnectionOptions { connection_setup_timeout: LISTENER_TIMEOUT, ..ConnectionOptions::default() };
-        let error = Connection::open(&address.clone().into(), &options).await.err().map(|it| it.to_string());
+        let error = probe(address.clone()).await.err();
         Attempt { listener, broker: broker.broker_id, address, error }
     })
+}
+
+async fn probe(address: Endpoint) -> Result<(), String> {
+    let options =
+        ConnectionOptions { connection_setup_timeout: LISTENER_TIMEOUT, ..ConnectionOptions::default() };
+    let connection = Connection::open(&address.into(), &options).await.map_err(|error| error.to_string())?;
+    match timeout(LISTENER_TIMEOUT, connection.probe(PROBE_BYTES)).await {
+        Ok(response) => response.map_err(|error| error.to_string()),
+        Err(_) => Err(format!(
+            "a small request works, but one of {} kB gets no response; check the MTU of the network",
+            PROBE_BYTES / 1_000
+        )),
+    }
 }
 
 /// A client needs one listener on all brokers. A listener that works on none of them may serve

@@ -10,6 +10,7 @@ use std::{
 use auth::{ClientSession, ConnectionIdentity};
 use bytes::Bytes;
 use common::ListenerName;
+use http_api::connections::Refusal;
 use record_service::clients::{BrokerEvidence, ConnectionInfo};
 use replica_manager::replication::FollowerHandshake;
 use runtime::{
@@ -30,6 +31,7 @@ use super::{
     quotas::ConnectionPause,
     reader::{ConnectionEnd, RequestReader},
     sasl::{LOGIN_BYTES_MAX, SaslEffect, SaslExchange, SaslReply},
+    usage::handshake_error,
     writer::{PendingOutcome, ResponseWriter},
 };
 
@@ -59,7 +61,7 @@ pub(super) async fn serve(
         Some(Err(error @ (AcceptError::Plain(_) | AcceptError::Handshake(_)))) => {
             server.metrics.connection_aborted();
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {error}");
-            server.refuse_connection(None, "TLS_FAILED", &format!("{}: {error}", peer.ip()));
+            server.refuse_connection(None, handshake_error(&error), &format!("{}: {error}", peer.ip()));
             if let AcceptError::Plain(socket) = error {
                 http_clients::refuse_plain(&socket, &server, peer);
             }
@@ -133,7 +135,7 @@ async fn serve_requests(
             Ok(Ok(())) => return Some(follower),
             failed => failed.ok(),
         },
-        Some(ConnectionEnd::Aborted(reason)) => {
+        Some(ConnectionEnd::Aborted(reason) | ConnectionEnd::Incomplete(reason)) => {
             server.metrics.connection_aborted();
             tracing::info!(event = "kafka.connection_cut", %peer, "connection closed: {reason}");
             timeout(LINGER, writing).await.ok()
@@ -307,10 +309,12 @@ async fn read_requests(
             Ok(Some(request)) => request,
             Ok(None) => continue,
             Err(ended) => {
-                if matches!(ended, ConnectionEnd::Http) {
-                    slot.send(http_clients::refusal());
-                } else if let ConnectionEnd::Aborted(reason) = &ended {
-                    server.refuse_connection(Some(&client), "INVALID_REQUEST", reason);
+                let refuse = |error, reason| server.refuse_connection(Some(&client), error, reason);
+                match &ended {
+                    ConnectionEnd::Http => slot.send(http_clients::refusal()),
+                    ConnectionEnd::Aborted(reason) => refuse("INVALID_REQUEST", reason),
+                    ConnectionEnd::Incomplete(reason) => refuse(Refusal::REQUEST_INCOMPLETE, reason),
+                    _ => {}
                 }
                 return ended;
             }

@@ -39,6 +39,8 @@ pub(super) enum ConnectionEnd {
     Http,
     /// The connection continues as the replication stream of this follower.
     Follower(FollowerHandshake),
+    /// Only a part of a request has arrived. The client need not be at fault.
+    Incomplete(String),
     /// The connection is closed because of an error.
     Aborted(String),
 }
@@ -119,10 +121,7 @@ impl<'a> RequestReader<'a> {
         loop {
             match self.stream.try_read_buf(&mut self.frames.space()) {
                 Ok(0) if self.frames.pending_bytes() == 0 => return Err(ConnectionEnd::Closed),
-                Ok(0) => {
-                    let message = "the client disconnected in the middle of a request";
-                    return Err(ConnectionEnd::Aborted(message.to_owned()));
-                }
+                Ok(0) => return Err(self.incomplete("the end of the connection")),
                 Ok(_) => return Ok(true),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     if self.frames.pending_bytes() == 0 {
@@ -131,7 +130,9 @@ impl<'a> RequestReader<'a> {
                         return Ok(false);
                     }
                 }
-                Err(error) => return Err(ConnectionEnd::Aborted(error.to_string())),
+                // Health checks and killed clients end with a reset.
+                Err(_) if self.frames.pending_bytes() == 0 => return Err(ConnectionEnd::Closed),
+                Err(error) => return Err(self.incomplete(error)),
             }
             let readable = tokio::select! {
                 readable = timeout(self.stall_timeout, self.stream.readable()) => readable.ok(),
@@ -144,13 +145,14 @@ impl<'a> RequestReader<'a> {
             };
             match readable {
                 Some(Ok(())) => {}
-                Some(Err(error)) => return Err(ConnectionEnd::Aborted(error.to_string())),
-                None => {
-                    let message = "the client stopped sending in the middle of a request";
-                    return Err(ConnectionEnd::Aborted(message.to_owned()));
-                }
+                Some(Err(error)) => return Err(self.incomplete(error)),
+                None => return Err(self.incomplete(format!("nothing for {:?}", self.stall_timeout))),
             }
         }
+    }
+
+    fn incomplete(&self, next: impl std::fmt::Display) -> ConnectionEnd {
+        ConnectionEnd::Incomplete(format!("a part of a request arrived, and then {next}"))
     }
 }
 
@@ -204,12 +206,12 @@ mod tests {
             requests.frames = FrameReader::new(1 << 20);
             client.write_all(part).await.unwrap();
             requests.wait_for_data().await.unwrap();
-            let Err(ConnectionEnd::Aborted(reason)) =
+            let Err(ConnectionEnd::Incomplete(reason)) =
                 requests.read_request(Arc::clone(&accounts), true).await
             else {
                 panic!("a part of a request")
             };
-            assert_eq!(reason, "the client stopped sending in the middle of a request");
+            assert!(reason.contains("and then nothing for"), "{reason}");
         }
     }
 }

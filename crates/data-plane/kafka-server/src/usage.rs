@@ -1,10 +1,11 @@
 //! Records each request and its error in the broker's table of clients.
 
-use std::sync::Arc;
+use std::{io::ErrorKind, sync::Arc};
 
-use http_api::diagnosis::Resource;
+use http_api::{connections::Refusal, diagnosis::Resource};
 use kafka_wire::{ApiKey, ErrorCode};
 use record_service::usage::{ClientMeter, Usage};
+use transport::AcceptError;
 
 use crate::{
     Server,
@@ -79,11 +80,29 @@ impl RequestContext {
 impl Server {
     /// Records a connection that the broker closes. Without `client`, it has sent no request.
     pub(crate) fn refuse_connection(&self, client: Option<&Client>, error: &str, reason: &str) {
-        let meter = match client.and_then(|client| client.meter.get()) {
-            Some(None) => return,
-            Some(Some(meter)) => Arc::clone(meter),
-            None => self.activity.usage.meter(&common::PrincipalName::anonymous(), ""),
+        let usage = &self.activity.usage;
+        let meter = match client {
+            None => Some(usage.meter(&common::PrincipalName::anonymous(), "")),
+            // After a login, the connection has no entry until its next request is complete.
+            Some(client) => client.meter.get().cloned().unwrap_or_else(|| {
+                client.connection.client().map(|(it, _)| usage.meter(&it.user, &it.client_id))
+            }),
         };
-        meter.refuse("Connection", error, None, reason);
+        if let Some(meter) = meter {
+            meter.refuse(Refusal::CONNECTION, error, None, reason);
+        }
+    }
+}
+
+/// Separates the failures by the side that has ended the handshake, because a run of errors keeps
+/// only its first message.
+pub(crate) fn handshake_error(error: &AcceptError) -> &'static str {
+    let AcceptError::Handshake(error) = error else { return "TLS_FAILED" };
+    match error.kind() {
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            Refusal::TLS_ABANDONED
+        }
+        _ if error.to_string().contains("received fatal alert") => Refusal::TLS_REJECTED,
+        _ => "TLS_FAILED",
     }
 }

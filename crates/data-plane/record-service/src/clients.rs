@@ -152,7 +152,7 @@ impl ConnectionInfo {
     }
 
     /// Returns the client, and whether the connection uses TLS. `None` for other brokers.
-    fn client(&self) -> Option<(ClientIdentity, bool)> {
+    pub fn client(&self) -> Option<(ClientIdentity, bool)> {
         let session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let client_id = self.client_id.get().map_or("", String::as_str);
         let is_broker = self.evidence.is_broker(&session, client_id);

@@ -218,6 +218,7 @@ impl ClientMeter {
         let is_same = |it: &Refusal| it.request == request && it.error == error && it.resource == resource;
         if let Some((refusal, _, last)) = refusals.iter_mut().find(|(it, ..)| is_same(it)) {
             refusal.count += 1;
+            refusal.longest_pause_ms = refusal.longest_pause_ms.max(as_ms(now - *last));
             *last = now;
             return;
         }

@@ -108,7 +108,7 @@ const groups = (groups, lag) =>
             : nothing
         }
         ${
-          groups.total
+          groups.total !== 0
             ? nothing
             : html`<tr>
                 <td class="dim" colspan="4">No consumer groups yet.</td>

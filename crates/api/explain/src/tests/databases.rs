@@ -78,5 +78,7 @@ fn brokers_do_not_repeat_that_there_is_no_controller() {
         cluster.report(101).checks = vec![check];
         cluster.brokers[0]["lastHeartbeat"] = NOW_MS.into();
         assert_eq!(cluster.texts().contains(&"broker 101: late".to_owned()), is_reported);
+        cluster.starts = vec![Start { component: Component::Quorum, ago_ms: 300, evidence: None }];
+        assert!(!cluster.texts().contains(&"broker 101: late".to_owned()), "the controller is new");
     }
 }

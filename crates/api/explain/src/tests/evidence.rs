@@ -1,6 +1,9 @@
 //! Problems that come from the measurements of the brokers.
 
-use http_api::{connections::ClientUsage, evidence::WaitingWrites};
+use http_api::{
+    connections::{ClientUsage, Refusal},
+    evidence::WaitingWrites,
+};
 
 use super::*;
 
@@ -29,6 +32,27 @@ fn blocked_writes_have_a_cause_only_if_the_awaited_broker_has_a_symptom() {
         serde_json::from_value(json!({"disks": [{"path": "/data", "waitingMs": 37_000}]})).unwrap();
     assert_eq!(cluster.texts(), ["broker 103: the disk of /data has not responded for 37 s", blocked]);
     assert_eq!(cluster.needed().len(), 2, "the other brokers would depend on it: {:?}", cluster.needed());
+}
+
+#[test]
+fn connections_that_fail_in_bursts_name_the_broker() {
+    let mut cluster = TestCluster::healthy();
+    let mut client = refused_client("invoices", "orders");
+    let run = |error: &str| Refusal {
+        request: Refusal::CONNECTION.to_owned(),
+        error: error.to_owned(),
+        count: 45,
+        for_ms: 100_000,
+        ago_ms: 10_000,
+        longest_pause_ms: 11_000,
+        brokers: vec![BrokerId(102)],
+        ..Refusal::default()
+    };
+    client.refusals = vec![run(Refusal::TLS_ABANDONED), run(Refusal::TLS_REJECTED)];
+    cluster.report(102).clients = vec![client];
+    let [text] = cluster.texts().try_into().unwrap();
+    assert!(text.starts_with("clients have rejected the TLS handshake of broker 102"), "{text}");
+    assert_eq!(cluster.answer().text, "Some connections of clients to broker 102 keep failing.");
 }
 
 #[test]

@@ -42,7 +42,8 @@ pub(crate) async fn show(watch: WatchArgs, connection: &ConnectionArgs) -> Resul
         let mut status = ClusterView::new(nodes, diagnosis, features.ok().map(|features| features.max_level));
         if status.controller.is_some() && !connection.output.is_structured() {
             let client = connection.client()?;
-            let changes = timeout(CHANGES_TIMEOUT, recent_changes(&client, CHANGES_PERIOD)).await;
+            let changes =
+                timeout(CHANGES_TIMEOUT, recent_changes(&client, CHANGES_PERIOD, CHANGES_MAX)).await;
             status.changes = changes.ok().and_then(Result::ok).unwrap_or_default();
         }
         health = status.check();
@@ -257,7 +258,7 @@ impl Render for ClusterView {
         }
         if !self.changes.is_empty() {
             writeln!(out, "\nlatest changes (`dmq metadata history` has all):")?;
-            self.changes.iter().take(CHANGES_MAX).try_for_each(|line| writeln!(out, "  {line}"))?;
+            self.changes.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
         }
         self.write_problems(out)?;
         match self.totals.as_ref().filter(|_| self.answer.text.starts_with("Healthy")) {

@@ -2,6 +2,8 @@
 //! their times and authors. `diff` and `recover` have their own files.
 
 use std::{
+    cmp::Reverse,
+    collections::BTreeMap,
     io::{self, Write},
     time::Duration,
 };
@@ -183,10 +185,11 @@ impl HistoryArgs {
     }
 }
 
-/// Returns a line for each of the latest changes that users and clients have made in `period`.
+/// Returns a line for some of the latest changes that users and clients have made in `period`.
 pub(crate) async fn recent_changes(
     client: &MetadataClient,
     period: Duration,
+    count_max: usize,
 ) -> Result<Vec<String>, Failure> {
     let now_ms = clock::unix_ms();
     let query = HistoryQuery {
@@ -202,7 +205,15 @@ pub(crate) async fn recent_changes(
         row.sentence.subject.as_ref().is_none_or(|it| !it.starts_with("topic:__"))
             && !["broker:", "controller:"].iter().any(|it| row.author.starts_with(it))
     };
-    let rows = reader.finish().events.into_iter().filter(is_requested);
+    let mut rows: Vec<HistoryRow> = reader.finish().events.into_iter().filter(is_requested).collect();
+    // The authors take turns, so that a busy pipeline does not hide the change of an administrator.
+    let mut turns = BTreeMap::new();
+    rows.sort_by_cached_key(|row| {
+        let user = row.author.split(" via ").next().unwrap_or_default().to_owned();
+        *turns.entry(user).and_modify(|turn| *turn += 1).or_insert(0)
+    });
+    rows.truncate(count_max);
+    rows.sort_by_key(|row| Reverse(row.time));
     let line = |row: HistoryRow| {
         printable(&format!(
             "{} ago: {} ({})",
@@ -211,7 +222,7 @@ pub(crate) async fn recent_changes(
             row.author
         ))
     };
-    Ok(rows.map(line).collect())
+    Ok(rows.into_iter().map(line).collect())
 }
 
 #[derive(Serialize)]

@@ -239,6 +239,20 @@ impl Connection {
         Ok(receiver)
     }
 
+    /// Sends a request of about this size that has no effect, and needs no login.
+    ///
+    /// # Errors
+    /// Returns an error if no response arrives, or if `bytes` exceeds the 32,767 of a string.
+    pub async fn probe(&self, bytes: usize) -> Result<(), RequestError> {
+        // The broker keeps the name from the first request.
+        let request = ApiVersionsRequest {
+            client_software_name: "x".repeat(bytes),
+            client_software_version: "1".to_owned(),
+            ..ApiVersionsRequest::default()
+        };
+        self.call(&request).await.map(drop)
+    }
+
     async fn negotiate(&self) -> Result<ApiVersions, RequestError> {
         let request = ApiVersionsRequest {
             client_software_name: "distributedmq".to_owned(),

@@ -430,6 +430,19 @@ fn only_errors_that_last_are_a_problem() {
 }
 
 #[test]
+fn requests_that_arrive_in_part_name_the_broker_and_blame_no_client() {
+    scenario(async |cluster| {
+        let broker = start_coordinator(cluster, NO_REBALANCE_DELAY).await;
+        for _ in 0..25 {
+            Client::new(&broker).await.write_bytes(b"\0\0\x40\0part").await;
+            sleep_ms(1_000).await;
+        }
+        let problem = only_problem(cluster).await;
+        assert_eq!((problem.kind, problem.subject.as_str()), (ProblemKind::ConnectionsFail, "broker 101"));
+    });
+}
+
+#[test]
 fn refused_rest_clients_and_queues_without_workers_are_problems() {
     scenario(async |cluster| {
         let broker = BrokerFixture::start(cluster, &[]).await;

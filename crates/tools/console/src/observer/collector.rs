@@ -192,7 +192,7 @@ impl Collector {
                 .map(|broker| self.broker_row(broker, diagnosis.as_deref()))
                 .collect(),
             topics: self.topics.summary(),
-            groups: GroupsSummary::new(&groups.all),
+            groups: GroupsSummary::new(groups),
             throughput,
             missing,
         };

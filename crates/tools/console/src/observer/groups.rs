@@ -68,6 +68,8 @@ pub(super) struct ListedGroups {
     pub(super) all: Arc<Vec<GroupRow>>,
     /// Names a broker whose groups are missing or outdated.
     pub(super) error: Option<String>,
+    /// Whether each ONLINE broker has been asked. Until then, the number of groups is unknown.
+    pub(super) is_listed: bool,
 }
 
 /// The brokers that can coordinate groups. After a change, all groups are listed again.
@@ -154,7 +156,9 @@ impl GroupLists {
         all.sort_by(|a, b| {
             (b.lag_ms, b.lag, &a.summary.group_id).cmp(&(a.lag_ms, a.lag, &b.summary.group_id))
         });
-        ListedGroups { all: Arc::new(all), error: self.error() }
+        let is_listed = !self.by_broker.is_empty()
+            && self.coordinators.online.iter().all(|(id, _)| self.by_broker.contains_key(id));
+        ListedGroups { all: Arc::new(all), error: self.error(), is_listed }
     }
 
     /// Describes the first broker whose groups are unknown.
@@ -232,8 +236,10 @@ mod tests {
         let mut lists = GroupLists::default();
         lists.set_coordinators(coordinators(&[101, 103], Some(103)));
         lists.set(BrokerId(101), Ok(listing(&["a"], 1)));
+        assert!(!lists.merge().is_listed);
         lists.set(BrokerId(103), Ok(listing(&["b", "c"], 2)));
         assert_eq!(describe(&lists), "a@1 b@2 c@2");
+        assert!(lists.merge().is_listed);
 
         lists.set(BrokerId(103), Err("no response".to_owned()));
         lists.set(BrokerId(101), Ok(listing(&["a"], 3)));

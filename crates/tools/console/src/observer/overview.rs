@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{
     delays::BrokerDelays,
     features::UsedFeatures,
-    groups::GroupRow,
+    groups::{GroupRow, ListedGroups},
     samples::{BrokerRates, BrokerSamples},
     series::Throughput,
     topics::{ROWS_MAX, TopicsSummary},
@@ -118,8 +118,9 @@ pub(super) struct BrokerRow {
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct GroupsSummary {
-    total: usize,
-    behind: usize,
+    /// `None` until the brokers have listed their groups, like `behind`.
+    total: Option<usize>,
+    behind: Option<usize>,
     /// The number of groups whose coordinator does not respond.
     outdated: usize,
     /// The groups that are furthest behind.
@@ -207,11 +208,10 @@ pub(super) fn total_throughput<'a>(
 }
 
 impl GroupsSummary {
-    /// Summarizes `groups`, which must be sorted by lag in descending order.
-    pub(super) fn new(groups: &[GroupRow]) -> Self {
+    pub(super) fn new(ListedGroups { all: groups, is_listed, .. }: &ListedGroups) -> Self {
         Self {
-            total: groups.len(),
-            behind: groups.iter().filter(|group| group.is_behind()).count(),
+            total: is_listed.then(|| groups.len()),
+            behind: is_listed.then(|| groups.iter().filter(|group| group.is_behind()).count()),
             outdated: groups.iter().filter(|group| group.is_outdated).count(),
             top: groups.iter().take(ROWS_MAX).cloned().collect(),
         }
