@@ -4,9 +4,9 @@
 #   docker build --tag dmq --build-arg BINARY=prebuilt .   # takes the static program ./dmq
 ARG BINARY=compiled
 
-FROM rust:1.95.0-bookworm AS compiled
+FROM rust:1.100.1-bookworm AS compiled
 # Use the compiler of this image. Otherwise rustup would also download the components in rust-toolchain.toml.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools
 WORKDIR /src
 COPY . .

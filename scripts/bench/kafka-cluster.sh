@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs Apache Kafka on this machine for comparisons: three nodes in KRaft mode, each with the roles
-# broker and controller. Needs Java 17 or newer, and mvn for scripts/compat/kafka-tools.sh, which installs
+# broker and controller. Needs Java 25, and mvn for scripts/compat/kafka-tools.sh, which installs
 # the jars.
 #
 # usage: scripts/bench/kafka-cluster.sh start DIR [SETTING=VALUE...]

@@ -17,7 +17,7 @@
 # their comparison with the goals at the end. The lag includes the time that Kafka needs to commit a
 # record. The last measurement shows this part with a consumer of Kafka itself.
 #
-# Needs Java 17 and mvn for Kafka, and python3. Takes about 5 minutes.
+# Needs Java 25 and mvn for Kafka, and python3. Takes about 5 minutes.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs Apache Kafka's console tools with any cluster. Needs Java 17 or newer, and mvn.
+# Runs Apache Kafka's console tools with any cluster. Needs Java 25, and mvn.
 #
 # usage: scripts/compat/kafka-tools.sh TOOL ARGUMENT...      the same as kafka-TOOL.sh of Kafka:
 #

@@ -13,7 +13,7 @@
 # Each application has a topic, a producer and a consumer group of the same name. Its producer
 # writes about 1000 numbers per second. During the first copy, a Kafka broker is killed.
 #
-# Needs Java 17 and mvn for Kafka, and python3. Takes about 5 minutes. After a failure, the files of
+# Needs Java 25 and mvn for Kafka, and python3. Takes about 5 minutes. After a failure, the files of
 # both clusters remain.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

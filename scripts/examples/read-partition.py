@@ -4,7 +4,7 @@ docs/develop/data-files.md.
 
 usage: read-partition.py DIR
 
-Needs Python 3.9 without packages. Python can only decompress gzip; for the other codecs, the output
+Needs Python without packages. Python can only decompress gzip; for the other codecs, the output
 contains the headers of the batches. The exit code is 1 if the files do not match the page."""
 
 import gzip

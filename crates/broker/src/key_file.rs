@@ -46,8 +46,8 @@ pub fn load(data_dir: &Path) -> BrokerKey {
 
 fn random() -> [u8; 32] {
     let mut bytes = [0; 32];
-    for half in bytes.chunks_exact_mut(16) {
-        half.copy_from_slice(Uuid::new_v4().as_bytes());
+    for half in bytes.as_chunks_mut().0 {
+        *half = Uuid::new_v4().into_bytes();
     }
     bytes
 }

@@ -31,7 +31,7 @@ class Fault:
 
 def delay_syncs(ms):
     def stage(hosts):
-        run("cc", "-shared", "-fPIC", "-O2", "-o", hosts.dir / "slow.so", HERE / "slow_sync.c")
+        run("cc", "-std=gnu23", "-shared", "-fPIC", "-O2", "-o", hosts.dir / "slow.so", HERE / "slow_sync.c")
         delay = hosts.dir / "delay"
         hosts.env[SICK] = {"LD_PRELOAD": hosts.dir / "slow.so", "SYNC_DELAY_FILE": delay}
         yield

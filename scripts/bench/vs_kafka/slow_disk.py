@@ -13,7 +13,7 @@ CGROUPS = Path("/sys/fs/cgroup")
 def environment():
     """Returns the variables that delay syncs. Kafka needs none, because its writes do not wait for syncs."""
     library = TARGET / "slow-sync.so"
-    run("cc", "-shared", "-fPIC", "-O2", "-o", library, Path(__file__).with_name("slow_sync.c"))
+    run("cc", "-std=gnu23", "-shared", "-fPIC", "-O2", "-o", library, Path(__file__).with_name("slow_sync.c"))
     return {"LD_PRELOAD": str(library)}
 
 

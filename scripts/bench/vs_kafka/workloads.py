@@ -66,7 +66,7 @@ def external_producers(library):
     """Builds the producers that use `java` or `librdkafka`, and returns their command."""
     sources, built = SCRIPTS / "kafka-load/producers", TARGET / f"{library}-producers"
     if library == "librdkafka":
-        run("cc", "-O2", "-pthread", "-o", built, sources / "librdkafka.c", "-lrdkafka")
+        run("cc", "-std=gnu23", "-O2", "-pthread", "-o", built, sources / "librdkafka.c", "-lrdkafka")
         return [built]
     jars = run(SCRIPTS.parent / "compat/kafka-tools.sh", "jars").strip()
     run("javac", "-proc:none", "-cp", f"{jars}/*", "-d", built, sources / "Producers.java")

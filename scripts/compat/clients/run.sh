@@ -32,13 +32,13 @@ venv() {
 install_kcat() { command -v kcat >/dev/null || { echo "kcat is not installed" >&2; exit 1; }; }
 run_kcat() { "$here/kcat.sh" "$@"; }
 
-install_librdkafka() { venv librdkafka confluent-kafka==2.16.1; }
+install_librdkafka() { venv librdkafka confluent-kafka==2.16.2; }
 run_librdkafka() { "$build/librdkafka/bin/python" "$here/librdkafka.py" "$@"; }
 
-install_kafka-python() { venv kafka-python kafka-python==3.0.12 lz4==4.4.5 python-snappy==0.7.3 zstandard==0.25.0; }
+install_kafka-python() { venv kafka-python kafka-python==3.0.13 lz4==4.4.5 python-snappy==0.7.3 zstandard==0.26.0; }
 run_kafka-python() { "$build/kafka-python/bin/python" "$here/kafka_python.py" "$@"; }
 
-install_aiokafka() { venv aiokafka "aiokafka[lz4,snappy,zstd]==0.14.0"; }
+install_aiokafka() { venv aiokafka "aiokafka[lz4,snappy,zstd]==0.15.0"; }
 run_aiokafka() { "$build/aiokafka/bin/python" "$here/aiokafka_client.py" "$@"; }
 
 install_java() { "$here/../kafka-tools.sh" jars >/dev/null; }

@@ -7,7 +7,7 @@ usage: scripts/compat/mirror-secured/run.py [--short | --install]
 --install   only downloads Kafka
 DMQ         path of the binary, target/release/dmq by default
 
-Needs Java 17, mvn and openssl.
+Needs Java 25, mvn and openssl.
 """
 import contextlib
 import json

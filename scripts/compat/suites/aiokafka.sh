@@ -7,8 +7,8 @@
 # has no package. The tests in aiokafka/ replace them, but they are less independent.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 needs python3
-version=0.14.0
-venv venv "aiokafka[lz4,snappy,zstd]==$version" pytest==8.4.2 pytest-timeout==2.4.0
+version=0.15.0
+venv venv "aiokafka[lz4,snappy,zstd]==$version" pytest==9.2.0 pytest-timeout==2.4.0
 mapfile -t tests < <(selected_tests aiokafka echo "$here/aiokafka")
 tests=("${tests[@]/#test_aiokafka::/$here/aiokafka/test_aiokafka.py::}")
 cluster num.partitions=4

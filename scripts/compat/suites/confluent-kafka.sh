@@ -8,9 +8,9 @@
 # implements the protocol; librdkafka.sh runs its tests.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 needs python3
-version=2.16.1
+version=2.16.2
 
-venv env confluent-kafka==$version pytest==9.0.1
+venv env confluent-kafka==$version pytest==9.2.0
 cluster
 mapfile -t tests < <(selected_tests confluent-kafka echo "$here/confluent_kafka_test.py")
 BOOTSTRAP=$bootstrap "$build/env/bin/python" -m pytest --quiet --rootdir="$here" -p no:cacheprovider --basetemp="$out/tmp" --junitxml="$out/junit.xml" \

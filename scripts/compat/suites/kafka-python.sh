@@ -11,12 +11,12 @@
 # start Apache Kafka themselves, which kafka-python/running_cluster.py replaces.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 needs python3
-version=3.0.12
+version=3.0.13
 source=$build/$version
 
 fetch() {
-    venv venv "kafka-python==$version" pytest==8.4.2 pytest-mock==3.15.1 pytest-timeout==2.4.0 py==1.11.0 lz4==4.4.5 \
-        python-snappy==0.7.3 zstandard==0.25.0
+    venv venv "kafka-python==$version" pytest==9.2.0 pytest-mock==3.17.0 pytest-timeout==2.4.0 py==1.11.0 lz4==4.4.5 \
+        python-snappy==0.7.3 zstandard==0.26.0
     [ -e "$source/complete" ] && return
     rm -rf "$source"
     mkdir -p "$source"

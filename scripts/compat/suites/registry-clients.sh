@@ -10,7 +10,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 source "$here/registry/install.sh"
 needs go c++ java javac mvn
 install_js
-venv python 'confluent-kafka[avro,protobuf,json]==2.16.1' grpcio-tools==1.86.1 pytest==8.4.2
+venv python 'confluent-kafka[avro,protobuf,json]==2.16.2' grpcio-tools==1.86.1 pytest==9.2.0
 
 # Maven Central has Confluent's Java client only as a part of other programs.
 for artifact in org.apache.flink:flink-sql-avro-confluent-registry:2.1.0 org.slf4j:slf4j-api:1.7.36; do

@@ -69,7 +69,7 @@ impl CoordinatorMemory {
             let is_due = now.monotonic_ms.saturating_sub(last) >= WARNING_INTERVAL_MS;
             is_due.then_some(now.monotonic_ms)
         };
-        if self.warned_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
+        if self.warned_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
             tracing::warn!(
                 event = "coordinator.memory_exhausted",
                 %user,

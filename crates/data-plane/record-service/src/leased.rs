@@ -52,7 +52,7 @@ pub enum ConversionError {
     /// The broker is overloaded.
     Busy(Problem),
     /// REST cannot return the records before `next`. `reason` is recorded with their rejection.
-    Unreadable { problem: Problem, reason: String, next: Offset },
+    Unreadable { problem: Box<Problem>, reason: String, next: Offset },
 }
 
 /// Converts the records from the first to the last offset.
@@ -113,5 +113,5 @@ fn unreadable(log: &Partition, error: BatchError, next: Offset) -> ConversionErr
     let reason = format!("a poll over REST cannot return the record: {error}");
     let unreadable = convert::UnreadableRecord { error, next };
     let problem = problems::unreadable_record(&unreadable, name.topic.as_str(), name.partition);
-    ConversionError::Unreadable { problem, reason, next }
+    ConversionError::Unreadable { problem: Box::new(problem), reason, next }
 }

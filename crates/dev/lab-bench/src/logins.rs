@@ -112,7 +112,7 @@ impl LoginLoad {
     async fn run_client(&self, address: &Address) -> Result<ClientResult, DrillError> {
         let mut result = ClientResult::default();
         let take = |left: u64| left.checked_sub(1);
-        while self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+        while self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             let begun = Instant::now();
             let connection = loop {
                 match self.connect(address).await {

@@ -95,7 +95,7 @@ impl Workspace {
     /// Runs `cargo metadata` and reads all Rust files.
     pub fn load() -> Result<Self, String> {
         let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-            .args(["metadata", "--format-version", "1", "--locked"])
+            .args(["metadata", "--format-version", "1", "--locked", "--filter-platform", "host-tuple"])
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .output()
             .map_err(|error| format!("cannot start `cargo metadata`: {error}"))?;

@@ -22,7 +22,7 @@ pub(crate) struct BufferMemory(usize);
 impl BufferMemory {
     /// Reserves memory for a buffer. `None` if too much is in use.
     pub(crate) fn reserve(bytes: usize) -> Option<Self> {
-        let reserved = USED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+        let reserved = USED_BYTES.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
             used.checked_add(bytes).filter(|used| *used <= BYTES_MAX.load(Ordering::Relaxed))
         });
         reserved.is_ok().then_some(Self(bytes))

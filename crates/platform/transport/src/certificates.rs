@@ -279,7 +279,7 @@ impl Credentials {
                 let separate =
                     listener.certificate.as_deref().map(|base| files.identity(base)).transpose()?;
                 // As in Kafka, clients that must log in are not asked for a certificate.
-                let clients = Some(&clients).filter(|_| !listener.protocol.requires_login());
+                let clients = (!listener.protocol.requires_login()).then_some(&clients);
                 let config = server_config(clients, separate.as_ref().unwrap_or(&own)).map_err(unusable)?;
                 listeners.insert(listener.name.clone(), config);
             }

@@ -148,7 +148,7 @@ impl OpenFiles {
     /// Counts one such segment. Returns `false` if none is left.
     pub(crate) fn take_rapid_segment(&self) -> bool {
         self.rapid_segments
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
             .is_ok()
     }
 
@@ -156,7 +156,7 @@ impl OpenFiles {
     /// already hold the maximum number of files.
     pub(crate) fn hold(&self, file: &Arc<dyn DiskFile>) -> Option<HeldFile> {
         let more = |held| (held < self.held_max).then_some(held + 1);
-        self.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
+        self.held.try_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
         Some(HeldFile { file: Arc::clone(file), held: Arc::clone(&self.held) })
     }
 

@@ -1,4 +1,4 @@
-//! Renders the pages in Node.js 18 or later.
+//! Renders the pages in Node.js 26.
 
 use std::process::Command;
 

@@ -114,7 +114,7 @@ impl HistoryReader {
                 Some(0) => is_incomplete = true,
                 start => page.truncate(start.unwrap_or_default()),
             }
-            self.long_command = Some(last).filter(|_| is_incomplete && self.query.since.is_none());
+            self.long_command = (is_incomplete && self.query.since.is_none()).then_some(last);
         }
         let position = page.last().map(|entry| entry.version);
         match self.query.since {

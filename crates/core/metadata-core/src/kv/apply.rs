@@ -131,7 +131,7 @@ impl KeyValueStore {
                 let started =
                     Session { principal: principal.cloned(), owner, ttl_ms: *ttl_ms, keys: [].into() };
                 let mut decision = Decision::new(KvOutcome::SessionStarted { session: *session });
-                decision.started = Some((*session, started)).filter(|_| self.session(*session).is_none());
+                decision.started = self.session(*session).is_none().then_some((*session, started));
                 Ok(decision)
             }
             KvCommand::EndSession { session } => {

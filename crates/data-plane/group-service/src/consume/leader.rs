@@ -287,7 +287,7 @@ fn give_up(
             let unreadable = split.gaps.iter().map(|gap| OffsetRange { first: gap.first, last: gap.last });
             shared.reject(owner, &unreadable.collect::<Vec<_>>(), &reason);
             shared.give_back(owner, &split.unread);
-            problem
+            *problem
         }
     }
 }

@@ -184,7 +184,7 @@ mod tests {
             if path == Path::new("a") {
                 response.lock().unwrap().recv().unwrap();
             }
-            Some("broken").filter(|_| path == Path::new("b"))
+            (path == Path::new("b")).then_some("broken")
         };
         let mut checks = RunningChecks(BTreeMap::new());
         let paths = || ["a", "b", "c"].map(PathBuf::from).to_vec();

@@ -112,7 +112,7 @@ impl DiskBudget {
             return Err(SpaceRefusal::Full);
         }
         let add = |admitted: u64| (admitted < limit).then(|| admitted.saturating_add(bytes));
-        let Ok(before) = self.admitted.fetch_update(Relaxed, Relaxed, add) else {
+        let Ok(before) = self.admitted.try_update(Relaxed, Relaxed, add) else {
             self.sample_needed.notify_one();
             return Err(SpaceRefusal::AwaitsSample);
         };

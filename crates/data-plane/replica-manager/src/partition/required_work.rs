@@ -66,7 +66,7 @@ impl RequiredWork {
     /// batch raises the threshold a little, because the compression ratio can change.
     pub(crate) fn predict_large_batch(&self, bytes: usize) -> bool {
         let raise = |threshold: usize| (bytes >= threshold).then(|| threshold + threshold / 256 + 1);
-        self.large_batch_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, raise).is_ok()
+        self.large_batch_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, raise).is_ok()
     }
 
     pub(crate) fn validates_schemas(&self) -> bool {

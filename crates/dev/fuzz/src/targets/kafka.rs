@@ -133,7 +133,12 @@ fn goldens() -> impl Iterator<Item = (u8, &'static Schema, u8, bool, Vec<u8>)> {
 fn hex(text: &str) -> Vec<u8> {
     let digits: Vec<u8> =
         text.chars().filter_map(|digit| digit.to_digit(16)).map(|digit| digit as u8).collect();
-    digits.chunks_exact(2).map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit)).collect()
+    digits
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit))
+        .collect()
 }
 
 fn bodies() -> Vec<Vec<u8>> {

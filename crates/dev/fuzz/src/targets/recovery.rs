@@ -284,7 +284,7 @@ fn seal_small_file(bytes: &mut [u8]) {
 /// Corrects the checksum of each frame.
 fn seal_frames(base: Offset, bytes: &mut [u8]) {
     let salt = crc32c::crc32c_append(crc32c::crc32c(b"frame v1"), &base.0.to_be_bytes());
-    for (index, frame) in (0_u32..).zip(bytes.chunks_exact_mut(32)) {
+    for (index, frame) in (0_u32..).zip(bytes.as_chunks_mut::<32>().0) {
         let place = crc32c::crc32c_append(salt, &index.to_be_bytes());
         let check = crc32c::crc32c_append(place, frame.get(..28).unwrap_or_default());
         put(frame, 28, &check.to_be_bytes());

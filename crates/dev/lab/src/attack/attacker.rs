@@ -67,7 +67,7 @@ impl Attacker {
         if discard(&mut stream, length).await? < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        *connection = Some(stream).filter(|_| request.admission == Admission::Admitted);
+        *connection = (request.admission == Admission::Admitted).then_some(stream);
         Ok(Reply { status: None, bytes: length as usize })
     }
 

@@ -200,7 +200,7 @@ const REQUIREMENTS: &[Requirement] = &[
         tier: Tier::Full,
         tests: "test(/_with_java$/)",
         packages: &[("default-jdk-headless", Program("javac")), ("maven", Program("mvn"))],
-        prepare: || run_script("scripts/compat/kafka-tools.sh jars"),
+        prepare: install_java,
     },
     Requirement {
         name: "a secured Apache Kafka",
@@ -296,7 +296,15 @@ pub(super) fn missing(packages: impl IntoIterator<Item = &'static Package>) -> V
 
 /// Returns `PATH` with the programs that were installed for the scripts.
 pub(super) fn path() -> std::ffi::OsString {
-    let tools = [tools::GO, tools::GORELEASER, tools::ACTIONLINT, tools::HELM, tools::COMPOSE, tools::MDBOOK];
+    let tools = [
+        tools::GO,
+        tools::JAVA,
+        tools::GORELEASER,
+        tools::ACTIONLINT,
+        tools::HELM,
+        tools::COMPOSE,
+        tools::MDBOOK,
+    ];
     process::path_with(tools.map(|tool| tool.directory()))
 }
 
@@ -309,6 +317,13 @@ fn run_script(line: &str) -> Result<(), String> {
     // Python compiles the few modules that the tests import.
     script.env("PIP_COMPILE", "false");
     process::run_quietly(script.args(["-c", line]).env("PATH", path())).map(drop)
+}
+
+fn install_java() -> Result<(), String> {
+    if run_script("javac --release 25 --version >/dev/null").is_err() {
+        tools::JAVA.install()?;
+    }
+    run_script("scripts/compat/kafka-tools.sh jars")
 }
 
 fn install_clients() -> Result<(), String> {

@@ -32,7 +32,10 @@ pub(super) const MINIO: Tool = Tool::of_conda("minio", "minio-server", "2025.01.
 pub(super) const POSTGRES: Tool = Tool::of_conda("postgres", "postgresql", "18");
 
 /// Debian's version is too old for franz-go.
-pub(super) const GO: Tool = Tool::of_conda("go", "go-nocgo", "1.26");
+pub(super) const GO: Tool = Tool::of_conda("go", "go-nocgo", "1.27");
+
+/// Debian's version is too old for the guides.
+pub(super) const JAVA: Tool = Tool::of_conda("javac", "openjdk", "25");
 
 pub(super) const ACTIONLINT: Tool = Tool::of_conda("actionlint", "actionlint", "1.7.12");
 pub(super) const GORELEASER: Tool = Tool::of_conda("goreleaser", "goreleaser", "2.11.2");

@@ -95,7 +95,7 @@ impl CpuScheduler {
         let since = |start_ms| Duration::from_millis(now_ms.saturating_sub(start_ms));
         let next_period = |start_ms| (since(start_ms) >= PERIOD).then_some(now_ms);
         if let Ok(start_ms) =
-            self.period_start_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next_period)
+            self.period_start_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, next_period)
         {
             self.adjust(since(start_ms), now);
         }

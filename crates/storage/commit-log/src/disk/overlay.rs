@@ -48,7 +48,7 @@ struct Scratch {
 impl Scratch {
     fn take(&mut self, bytes: usize) -> io::Result<()> {
         let reserve = |left: usize| left.checked_sub(bytes);
-        match self.memory.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve) {
+        match self.memory.0.try_update(Ordering::Relaxed, Ordering::Relaxed, reserve) {
             Ok(_) => {
                 self.bytes += bytes;
                 Ok(())

@@ -218,7 +218,7 @@ impl Segment {
                 }
                 Err(error) => return Err(DiskError::during("read", &path)(error).into()),
             };
-            for (index, bytes) in stored.zip(bytes.chunks_exact(FRAME_BYTES)) {
+            for (index, bytes) in stored.zip(bytes.as_chunks::<FRAME_BYTES>().0) {
                 frames.push(Frame::decode(bytes, self.base, index).ok_or(IndexError::Damaged(index))?);
             }
         }

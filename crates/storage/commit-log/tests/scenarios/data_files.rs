@@ -204,7 +204,7 @@ fn documented_reader_handles_an_unfinished_swap_with_python() {
             }
             let output = run_script(dir.path());
             pending += usize::from(!output["checkpoint"]["swap"].is_null());
-            let log = open(Path::new("log"), OpenFiles::new(Arc::new(disk.clone()), 64));
+            let log = open(Path::new("log"), OpenFiles::new(Arc::new(disk), 64));
             assert_eq!(output["segments"].as_array().unwrap().len(), log.segment_count());
             assert_eq!(records(&output), read_from_log(&log), "power cut after {calls} calls");
             assert_eq!(output["lost"], json!([]));

@@ -157,7 +157,7 @@ impl Collector {
         missing.extend(groups.error.clone());
         let diagnosis = self.diagnoses.read(&self.upstream, &self.login, &nodes).await;
         // The rules would report the quorum as missing.
-        let diagnosis = Some(diagnosis).filter(|_| !is_refused(&nodes, ErrorCode::PermissionDenied));
+        let diagnosis = (!is_refused(&nodes, ErrorCode::PermissionDenied)).then_some(diagnosis);
         self.summarize(&nodes, image, groups, diagnosis, missing, is_login_required)
     }
 

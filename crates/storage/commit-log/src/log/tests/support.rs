@@ -83,7 +83,7 @@ pub(super) fn keyed_batch(seed: u64) -> Bytes {
     for record in 0..=random.below(4) {
         let key = [b'a' + u8::try_from(random.below(6)).unwrap()];
         let value = vec![u8::try_from(record).unwrap() ^ 0x5a; random.below(300)];
-        let value = Some(&value[..]).filter(|_| random.below(4) > 0);
+        let value = (random.below(4) > 0).then_some(&value[..]);
         let timestamp_ms = i64::try_from(1_000 + random.below(5_000)).unwrap();
         builder.record(timestamp_ms, Some(&key), value);
     }

@@ -261,7 +261,7 @@ fn batches_of_coordinators_all_begin_at_sequence_zero() {
     let producer = stamp(1, 2, 0);
     let guard = log.transaction_guard(producer, V1);
     for sent in 0..3 {
-        let guard = Some(&guard).filter(|_| sent == 0);
+        let guard = (sent == 0).then_some(&guard);
         assert_eq!(log.check_transaction(producer, guard), Ok(()));
         let appended =
             log.append_guarded(&records(producer, 10), EPOCH, Origin::Coordinator, guard, 0).unwrap();
