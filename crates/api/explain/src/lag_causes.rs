@@ -242,13 +242,17 @@ impl Case<'_> {
         let stopped = self.stopped();
         // Such members had time for a commit, so the restarts can be routine.
         if !stopped.is_empty() && mostly(|it| it.stayed_ms >= Some(COMMIT_TIME_MS)) {
+            if let Some(cause) = self.crashes() {
+                return Some(cause);
+            }
             let (GroupOffset { topic, partition, .. }, ms) = stopped.iter().max_by_key(|(_, ms)| ms)?;
-            let text = format!(
-                "it has committed no progress in {topic}:{partition} for {}. Meanwhile, {text}, and each new one \
-                 reads the same records; they may never commit, or fail before they do",
+            let mut facts = self.facts(format!(
+                "; it has committed no progress in {topic}:{partition} for {}, and {text}. The cause is not known: \
+                 they may never commit, fail before they do, or not reach the leader",
                 duration(*ms)
-            );
-            return Some(self.because(&text, []));
+            ));
+            facts.commands.push("dmq doctor   # on the machine of a consumer".to_owned());
+            return Some(facts);
         }
         match stopped.as_slice() {
             // A group that advances loses only a few seconds with each restart.

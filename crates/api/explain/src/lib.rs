@@ -100,9 +100,10 @@ pub fn diagnose_quorum(nodes: &[ObservedNode<'_>]) -> Diagnosis {
     })
 }
 
-/// Adds the problems of running nodes outside the quorum, which its members do not know. `nodes`
-/// are those in the configuration of the caller.
+/// Adds the problems of running nodes outside the quorum, which its members do not know, and
+/// notes the missing nodes that the caller reaches. `nodes` are those in its configuration.
 pub fn add_outsiders(diagnosis: &mut Diagnosis, nodes: &[ObservedNode<'_>]) {
+    diagnosis.problems.iter_mut().for_each(|problem| quorum::add_own_view(problem, nodes));
     let is_known =
         |new: &Problem| diagnosis.problems.iter().any(|it| it.subject == new.subject && it.kind == new.kind);
     let added: Vec<Problem> = quorum::outsiders(nodes).into_iter().filter(|it| !is_known(it)).collect();

@@ -53,7 +53,7 @@ pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
     let finding = |it| if is_cause(&it) { Finding::cause(it, [Component::Quorum]) } else { it.into() };
     let mut findings: Vec<Finding> = problems.into_iter().map(finding).collect();
     if leader.is_none() {
-        findings.push(Finding::effect(no_controller(nodes), [Component::Quorum]));
+        findings.push(Finding::effect(no_controller(cluster), [Component::Quorum]));
     }
     for (node, status) in nodes.iter().filter_map(|node| Some((node, node.response.ok()?))) {
         let check = status.certificates.as_ref();
@@ -64,10 +64,14 @@ pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
     findings
 }
 
+/// After a timeout, unlike a refused connection, the process may be running.
+fn is_silent(node: &ObservedNode<'_>) -> bool {
+    node.response.is_err_and(|error| error.contains("timed out"))
+}
+
 /// Reports a node that is on the wrong side of a network partition, and would blame all others.
 pub(crate) fn cut_off_observer(cluster: &ClusterObservation<'_>) -> Option<Problem> {
     let id = cluster.observer.filter(|_| cluster.nodes.len() > 1)?;
-    let is_silent = |node: &ObservedNode<'_>| node.response.is_err_and(|error| error.contains("timed out"));
     let has_controller =
         |report: &BrokerReport| !report.checks.iter().any(|it| Check::LINK.contains(&it.name.as_str()));
     let is_cut_off = cluster.nodes.iter().all(|node| node.id == Some(id) || is_silent(node))
@@ -162,7 +166,8 @@ fn count_voters(nodes: &[ObservedNode<'_>]) -> usize {
     reported.filter(|voters| *voters > 0).unwrap_or(nodes.len())
 }
 
-fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
+fn no_controller(cluster: &ClusterObservation<'_>) -> Problem {
+    let nodes = cluster.nodes;
     let voters = count_voters(nodes);
     let needed = voters / 2 + 1;
     let responses = nodes.iter().filter(|node| node.response.is_ok() && node.problem().is_none()).count();
@@ -173,9 +178,11 @@ fn no_controller(nodes: &[ObservedNode<'_>]) -> Problem {
         )
     } else if responses < needed {
         let respond = if responses == 1 { "responds" } else { "respond" };
+        let view = nodes.iter().any(is_silent).then(|| format!(" to {}", cluster.observer_name()));
         format!(
-            "there is no controller: {responses} of {voters} metadata nodes {respond}, and {needed} {} \
+            "there is no controller: {responses} of {voters} metadata nodes {respond}{}, and {needed} {} \
              needed",
+            view.unwrap_or_default(),
             are(needed)
         )
     } else {
@@ -198,8 +205,20 @@ fn missing(node: &ObservedNode<'_>, error: &str, leader: Option<&RaftStatus>, ob
             .into_warning()
             .with_commands([show_readiness(node.url)]);
     }
-    let text = format!("{name} does not respond: {error}");
+    let view = if is_silent(node) { format!(" to {observer}") } else { String::new() };
+    let text = format!("{name} does not respond{view}: {error}");
     Problem::new(ProblemKind::MetadataNodeMissing, name, text).with_commands(node.id.map(start_node))
+}
+
+/// Corrects the advice for a missing node that the caller reaches.
+pub(crate) fn add_own_view(problem: &mut Problem, nodes: &[ObservedNode<'_>]) {
+    let responds = |it: &ObservedNode<'_>| {
+        it.response.is_ok() && it.id.is_some_and(|id| problem.next.contains(&start_node(id)))
+    };
+    if problem.kind == ProblemKind::MetadataNodeMissing && nodes.iter().any(responds) {
+        problem.text += "; it responds to this machine, so check the network between the nodes";
+        problem.next = vec![SHOW_LINKS.to_owned()];
+    }
 }
 
 /// Whether the leader has a recent response from the node. The leader's own entry serves as the

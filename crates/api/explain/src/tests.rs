@@ -404,6 +404,17 @@ fn an_offline_broker_reports_why_it_is_refused() {
 }
 
 #[test]
+fn a_node_that_the_caller_reaches_need_not_be_started() {
+    let mut cluster = TestCluster::healthy();
+    cluster.nodes[2].1 = Err("timed out".to_owned());
+    let mut diagnosis = cluster.diagnosis();
+    TestCluster::healthy().observe(|seen| add_outsiders(&mut diagnosis, seen.nodes));
+    let Problem { text, next, .. } = &diagnosis.problems[0];
+    assert!(text.starts_with("metadata node 3 does not respond to metadata node 1"), "{text}");
+    assert!(text.contains("it responds to this machine") && next[0].starts_with("ss "), "{text}: {next:?}");
+}
+
+#[test]
 fn a_quorum_without_a_majority_has_no_controller() {
     let mut cluster = TestCluster::healthy();
     for index in [0, 1] {

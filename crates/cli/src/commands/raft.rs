@@ -10,7 +10,7 @@ use clap::Subcommand;
 use common::NodeId;
 use explain::ObservedNode;
 use http_api::{
-    ErrorCode, RaftLogEntry, RaftMember, RaftStatus,
+    ErrorCode, RaftLogEntry, RaftMember, RaftState, RaftStatus,
     members::{AddMemberRequest, TransferLeaderRequest},
     query::RaftLogQuery,
 };
@@ -248,7 +248,12 @@ impl NodeView {
     /// The node's state, such as `LEADER` or `FOLLOWER`, or else `WAITING` or `NO RESPONSE`.
     pub(crate) fn state(&self) -> String {
         let unknown = if self.is_waiting { "WAITING" } else { "NO RESPONSE" };
-        self.status.as_ref().map_or_else(|| unknown.to_owned(), |status| super::name_of(&status.state))
+        match &self.status {
+            None => unknown.to_owned(),
+            // Such a node keeps its role until it learns of a new term.
+            Some(status) if status.state == RaftState::Leader && !status.is_leader => "DEPOSED".to_owned(),
+            Some(status) => super::name_of(&status.state),
+        }
     }
 }
 
