@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use common::Fnv1a;
+use common::{Fnv1a, SplitMix64};
 
 use super::{endpoint_information::EndpointInformation, group::StreamsGroup, member::Member};
 use crate::api::{Endpoint, StreamsGroupHeartbeat};
@@ -43,7 +43,8 @@ impl Member {
         let tasks = assigned.all().fold(start, |hash, task| {
             hash.bytes(&task.partition.to_be_bytes()).bytes(task.subtopology.as_bytes())
         });
-        // The host comes last, so that it mixes the bits of the last task before hashes are added.
-        tasks.bytes(host.as_bytes()).value()
+        // FNV is almost linear in its last bytes. Without mixing, the sum could stay the same when
+        // `app-1` and `app-2` exchange their tasks.
+        SplitMix64::new(tasks.bytes(host.as_bytes()).value()).next_u64()
     }
 }
