@@ -406,6 +406,7 @@ fn an_offline_broker_reports_why_it_is_refused() {
 #[test]
 fn a_node_that_the_caller_reaches_need_not_be_started() {
     let mut cluster = TestCluster::healthy();
+    cluster.nodes[0].1 = Ok(raft_status(1, false));
     cluster.nodes[2].1 = Err("timed out".to_owned());
     let mut diagnosis = cluster.diagnosis();
     TestCluster::healthy().observe(|seen| add_outsiders(&mut diagnosis, seen.nodes));

@@ -33,7 +33,8 @@ pub fn dmq_lab() -> PathBuf {
 }
 
 fn built_program(name: &str) -> PathBuf {
-    // A test executable is in `target/<profile>/deps`.
+    // The depth of a test executable below `target/<profile>` depends on the version of cargo.
     let test = env::current_exe().expect("the path of the test executable is known");
-    test.ancestors().nth(2).expect("the test is in a target directory").join(name)
+    let profile = test.ancestors().find(|directory| directory.join(".cargo-lock").exists());
+    profile.expect("the test is in a target directory").join(name)
 }

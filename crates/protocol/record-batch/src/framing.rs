@@ -174,7 +174,7 @@ fn lz4_length(half: u8, reader: &mut Reader<'_>) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read as _, Write as _};
+    use std::io::{ErrorKind, Read as _, Write as _};
 
     use common::Offset;
     use lz4_flex::frame::{BlockMode, FrameDecoder, FrameEncoder, FrameInfo};
@@ -204,6 +204,8 @@ mod tests {
     fn lz4(info: FrameInfo) -> Vec<u8> {
         let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
         encoder.write_all(&records()).unwrap();
+        // Otherwise the encoder adds the content size to the header.
+        encoder.flush().unwrap();
         encoder.finish().unwrap()
     }
 
@@ -246,9 +248,14 @@ mod tests {
                 flipped[bit / 8] ^= 1 << (bit % 8);
                 for damaged in [&flipped, &frame[..bit / 8]] {
                     let mut plain = Vec::new();
-                    let expected =
-                        FrameDecoder::new(damaged).read_to_end(&mut plain).ok().map(|_| &plain[..]);
-                    assert_eq!(Compression::Lz4.decompress(damaged, 1 << 20).ok().as_deref(), expected);
+                    let result = FrameDecoder::new(damaged).read_to_end(&mut plain);
+                    let expected = result.as_ref().ok().map(|_| &plain[..]);
+                    let stored = Compression::Lz4.decompress(damaged, 1 << 20).ok();
+                    // Unlike in the library, a stored frame may end early, or with an empty block.
+                    let lacks_end = result.is_err_and(|error| error.kind() == ErrorKind::UnexpectedEof)
+                        || damaged.windows(4).any(|it| it == EMPTY_BLOCKS[0]);
+                    let is_tolerated = lacks_end && stored.as_deref() == Some(&plain[..]);
+                    assert!(stored.as_deref() == expected || is_tolerated, "{bit}: {stored:?}, {expected:?}");
                     assert!(expected.is_some() || !is_valid(Compression::Lz4, &[damaged]), "{bit}");
                 }
             }

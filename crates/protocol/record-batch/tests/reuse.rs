@@ -37,6 +37,8 @@ fn large_lz4_blocks(plain: &[u8]) -> Vec<u8> {
     let info = FrameInfo::new().block_size(BlockSize::Max4MB).content_checksum(true);
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
     encoder.write_all(plain).unwrap();
+    // Otherwise the encoder adds the content size to the header.
+    encoder.flush().unwrap();
     encoder.finish().unwrap()
 }
 
