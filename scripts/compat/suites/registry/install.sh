@@ -8,8 +8,9 @@ mkdir -p "$registry"
 install_js() {
     needs node npm
     [ -e "$registry/js-$js_version" ] && return
+    # Confluent's tests call `toThrowError`, which Jest 30 has removed.
     npm install --silent --no-audit --prefix "$registry" "@confluentinc/schemaregistry@$js_version" \
-        @kafkajs/confluent-schema-registry@4.1.0 kafkajs@2.2.4 jest@30.5.2 jest-junit@17.0.0
+        @kafkajs/confluent-schema-registry@4.1.0 kafkajs@2.2.4 jest@29.7.0 jest-junit@17.0.0
     touch "$registry/js-$js_version"
 }
 
