@@ -15,7 +15,7 @@
 # Go modules include their tests. franz-go/kfake.go replaces the simulated cluster with a real one.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 needs go
-version=1.22.2 kadm=1.19.0 kfake=v0.0.0-20260918054303-01f206a7e32c
+version=1.22.6 kadm=1.20.1 kfake=v0.0.0-20260918054303-01f206a7e32c
 package=github.com/twmb/franz-go
 
 # The tests are unchanged, but import another package.

@@ -2,7 +2,7 @@
 # Installs the clients of a schema registry. Several suites use them, after lib.sh.
 registry=$PWD/target/suites/registry
 js_version=1.10.1
-go_client=github.com/confluentinc/confluent-kafka-go/v2 go_version=2.14.1
+go_client=github.com/confluentinc/confluent-kafka-go/v2 go_version=2.16.1
 mkdir -p "$registry"
 
 install_js() {
