@@ -69,7 +69,8 @@ fn is_silent(node: &ObservedNode<'_>) -> bool {
     node.response.is_err_and(|error| error.contains("timed out"))
 }
 
-/// Reports a node that is on the wrong side of a network partition, and would blame all others.
+/// Reports a node that may be on the wrong side of a network partition, and would blame all others.
+/// The brokers do not decide this: they may be silent too, or not have noticed a failure yet.
 pub(crate) fn cut_off_observer(cluster: &ClusterObservation<'_>) -> Option<Problem> {
     let id = cluster.observer.filter(|_| cluster.nodes.len() > 1)?;
     let has_controller =
@@ -80,8 +81,8 @@ pub(crate) fn cut_off_observer(cluster: &ClusterObservation<'_>) -> Option<Probl
         && cluster.reports.values().flatten().all(has_controller);
     let name = cluster.observer_name();
     let text =
-        format!("{name} reaches no other metadata node, and no broker reports the same; check its network");
-    let problem = Problem::new(ProblemKind::MetadataNodeMissing, name, text);
+        format!("{name} reaches no other metadata node; either it is cut off, or the others have failed");
+    let problem = Problem::new(ProblemKind::MetadataNodeMissing, "metadata nodes", text);
     is_cut_off.then(|| problem.with_commands(["dmq raft status".to_owned()]))
 }
 

@@ -404,6 +404,16 @@ fn an_offline_broker_reports_why_it_is_refused() {
 }
 
 #[test]
+fn a_node_that_reaches_no_other_one_blames_none() {
+    let mut cluster = TestCluster::healthy();
+    cluster.nodes = (1..=3).map(|id| (id, Err("timed out".to_owned()))).collect();
+    cluster.nodes[0].1 = Ok(raft_status(1, false));
+    let [problem] = cluster.problems().try_into().unwrap();
+    assert_eq!(problem.subject, "metadata nodes");
+    assert_eq!(cluster.answer().text, "The state of the cluster is unknown.");
+}
+
+#[test]
 fn a_node_that_the_caller_reaches_need_not_be_started() {
     let mut cluster = TestCluster::healthy();
     cluster.nodes[0].1 = Ok(raft_status(1, false));
