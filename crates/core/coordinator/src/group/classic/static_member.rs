@@ -1,6 +1,9 @@
 //! Static members that return under a new member id (KIP-345).
 
+use std::collections::BTreeSet;
+
 use common::Token;
+use kafka_wire::consumer_protocol::{NamedPartitions, Subscription, parse_assignment};
 
 use super::{
     group::{ClassicGroup, Phase},
@@ -33,8 +36,9 @@ impl ClassicGroup {
                 self.rebalance(ctx);
             }
             Phase::Stable => {
+                let was_revoking = self.is_revoking(&member_id) == Some(true);
                 self.update_member(ctx, token, &member_id, request);
-                if self.select_protocol() != self.protocol_name {
+                if was_revoking || self.select_protocol() != self.protocol_name {
                     return self.rebalance(ctx);
                 }
                 self.parked_joins.remove(&member_id);
@@ -44,6 +48,16 @@ impl ClassicGroup {
                 ctx.reply(token, Reply::JoinGroup(Ok(joined)));
             }
         }
+    }
+
+    /// Whether a cooperative consumer has lost a partition in this generation. Only its next join
+    /// gives that partition a new owner (KIP-429), and its successor has no reason to send one.
+    fn is_revoking(&self, member_id: &MemberId) -> Option<bool> {
+        let member = self.members.get(member_id).filter(|_| self.has_consumers())?;
+        let metadata = member.metadata(self.protocol_name.as_ref()?);
+        let owned = Subscription::parse(&metadata)?.owned_partitions;
+        let assigned = parse_assignment(&member.assignment).unwrap_or_default();
+        Some(!partitions(&owned).is_subset(&partitions(&assigned)))
     }
 
     /// An upper bound on the size of the group's record once it includes this member's new
@@ -99,4 +113,8 @@ impl ClassicGroup {
         }
         self.members.insert(member_id.clone(), member);
     }
+}
+
+fn partitions<'a>(topics: &[NamedPartitions<'a>]) -> BTreeSet<(&'a str, i32)> {
+    topics.iter().flat_map(|(topic, ids)| ids.iter().map(|id| (*topic, *id))).collect()
 }
