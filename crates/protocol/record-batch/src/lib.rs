@@ -60,7 +60,9 @@ pub use record_copy::RecordCopy;
 pub use runs::{BatchRun, BatchSelection};
 pub use stream::{RecordPosition, RecordStream};
 pub use timestamps::{compute_max_timestamp, correct_max_timestamp};
-pub use validate::{BatchRules, InvalidBatch, LeaderTime, RecordCheck, validate, validate_header};
+pub use validate::{
+    BatchRules, InvalidBatch, InvalidTimestamp, LeaderTime, RecordCheck, validate, validate_header,
+};
 
 #[cfg(test)]
 mod tests;

@@ -26,7 +26,7 @@ pub struct Record<'a> {
 /// A header of a record: a name with a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordHeader<'a> {
-    /// The name. It should be UTF-8, but this is not checked.
+    /// The name. Validation requires UTF-8, but stored and mirrored records can have any bytes.
     pub key: &'a [u8],
     pub value: Option<&'a [u8]>,
 }
@@ -208,6 +208,12 @@ impl<'a> Headers<'a> {
 
     pub fn is_empty(&self) -> bool {
         self.count == 0
+    }
+
+    /// Whether all names are UTF-8.
+    #[inline(always)]
+    pub(super) fn have_utf8_names(&self) -> bool {
+        self.iter().all(|header| header.key.is_ascii() || str::from_utf8(header.key).is_ok())
     }
 
     /// Iterates over the headers in their original order.

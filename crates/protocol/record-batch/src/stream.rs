@@ -52,6 +52,7 @@ pub(super) struct Outline {
     pub(super) offset_delta: i32,
     pub(super) timestamp_ms: i64,
     pub(super) has_key: bool,
+    pub(super) has_utf8_header_names: bool,
     /// The size without the length prefix.
     pub(super) size_bytes: usize,
 }
@@ -211,6 +212,7 @@ impl<'a> RecordStream<'a> {
                 offset_delta: i32::try_from(record.offset - base).unwrap_or(i32::MAX),
                 timestamp_ms: record.timestamp_ms,
                 has_key: record.key.is_some(),
+                has_utf8_header_names: record.headers.have_utf8_names(),
                 size_bytes: len,
             }));
         }
@@ -243,9 +245,9 @@ impl<'a> RecordStream<'a> {
             headers_bytes: body.left,
             header_count: count,
         };
+        let mut has_utf8_header_names = true;
         for _ in 0..count {
-            let key_len = body.varint(headers)?;
-            body.skip(key_len, headers)?;
+            has_utf8_header_names &= body.skip_text(headers)?;
             body.skip_nullable(headers)?;
         }
         if body.left > 0 {
@@ -255,7 +257,7 @@ impl<'a> RecordStream<'a> {
             });
         }
         let Head { offset_delta, timestamp_ms } = head;
-        Ok((Outline { offset_delta, timestamp_ms, has_key, size_bytes: len }, layout))
+        Ok((Outline { offset_delta, timestamp_ms, has_key, has_utf8_header_names, size_bytes: len }, layout))
     }
 
     /// Parses the first fields of the next record without consuming them. Also returns their size.
@@ -324,22 +326,46 @@ impl Body<'_, '_> {
         Ok(value)
     }
 
-    fn skip(&mut self, len: i32, reason: &'static str) -> Result<(), BatchError> {
-        let is_present = match length(len).filter(|len| *len <= self.left) {
-            Some(len) => {
-                self.left -= len;
-                self.decompressor.skip(len)?
-            }
-            None => false,
-        };
+    /// Checks that the record has `len` more bytes, and assigns them to the current field.
+    fn field_bytes(&mut self, len: i32, reason: &'static str) -> Result<usize, BatchError> {
+        let len = length(len).filter(|len| *len <= self.left);
+        let len = len.ok_or(BatchError::InvalidRecord { index: self.index, reason })?;
+        self.left -= len;
+        Ok(len)
+    }
+
+    fn skip(&mut self, len: usize, reason: &'static str) -> Result<(), BatchError> {
+        let is_present = self.decompressor.skip(len)?;
         if is_present { Ok(()) } else { Err(BatchError::InvalidRecord { index: self.index, reason }) }
+    }
+
+    /// Skips a byte string. Returns whether it is UTF-8.
+    fn skip_text(&mut self, reason: &'static str) -> Result<bool, BatchError> {
+        let len = self.varint(reason)?;
+        let mut left = self.field_bytes(len, reason)?;
+        while left > 0 {
+            // The window can end within a character.
+            self.decompressor.fill(left.min(char::MAX_LEN_UTF8))?;
+            let ready = self.decompressor.ready();
+            let text = str::from_utf8(ready.get(..left).unwrap_or(ready));
+            let valid_bytes = text.map_or_else(|error| error.valid_up_to(), str::len);
+            if valid_bytes == 0 {
+                return self.skip(left, reason).map(|()| false);
+            }
+            self.decompressor.consume(valid_bytes);
+            left -= valid_bytes;
+        }
+        Ok(true)
     }
 
     /// Skips a byte string that can be null. Returns whether it is present.
     fn skip_nullable(&mut self, reason: &'static str) -> Result<bool, BatchError> {
         match self.varint(reason)? {
             -1 => Ok(false),
-            len => self.skip(len, reason).map(|()| true),
+            len => {
+                let len = self.field_bytes(len, reason)?;
+                self.skip(len, reason).map(|()| true)
+            }
         }
     }
 }

@@ -231,6 +231,19 @@ fn sizes_and_timestamps_are_limited() {
 }
 
 #[test]
+fn records_with_an_invalid_timestamp_are_listed() {
+    let strict = BatchRules { timestamp_after_max_ms: 10, timestamp_before_max_ms: 10, ..rules() };
+    let listed = |timestamps: &[i64]| {
+        let records: Vec<_> = timestamps.iter().map(|ms| (*ms, None, None, Vec::new())).collect();
+        let error = check(&build(Compression::Gzip, &records, Offset(0)), &strict).unwrap_err();
+        assert!(error.to_string().starts_with("timestamp 989 "), "{error}");
+        error.invalid_records().into_iter().map(|(index, _)| index).collect::<Vec<_>>()
+    };
+    assert_eq!(listed(&[1_000, 989, 1_000, 1_011]), [1, 3]);
+    assert_eq!(listed(&[989; 101]).len(), 100);
+}
+
+#[test]
 fn records_without_a_key_are_listed() {
     let mut builder = BatchBuilder::new(Compression::Lz4);
     builder.record(1, None, None).record(1, Some(b""), None).record(1, None, Some(b"v"));
@@ -238,6 +251,31 @@ fn records_without_a_key_are_listed() {
     let keyed = BatchRules { records: RecordCheck::Keys, ..rules() };
     assert_eq!(check(&bytes, &keyed), Err(InvalidBatch::NullKeys(vec![0, 2])));
     assert_eq!(check(&bytes, &rules()), Ok(()));
+}
+
+#[test]
+fn header_names_that_are_not_utf8_are_refused_but_readable() {
+    // Long records are validated in pieces, which end within these characters.
+    for (codec, characters) in CODECS.into_iter().flat_map(|codec| [(codec, 0), (codec, 2), (codec, 70_000)])
+    {
+        let start = "€😀".repeat(characters);
+        for (end, is_valid) in [(&b""[..], true), (b"\xff", false), (b"\xe2\x82", false), (b"\xe2ab", false)]
+        {
+            let name = [start.as_bytes(), end].concat();
+            let headers = vec![(name, Some(vec![0xac])), (b"last".to_vec(), None)];
+            let records = [(1, None, None, Vec::new()), (1, None, None, headers)];
+            let bytes = build(codec, &records, Offset(0));
+            let expected = if is_valid { Ok(()) } else { Err(InvalidBatch::HeaderName { index: 1 }) };
+            assert_eq!(check(&bytes, &rules()), expected, "{codec}, {characters}, {end:?}");
+
+            let (batch, _) = Batch::split_first(&bytes).unwrap();
+            let target = TargetCodec { codec: Compression::Lz4, level: None };
+            assert_eq!(recompress(&batch, target, &rules(), 1).map(drop), expected);
+            assert!(recompress(&batch, target, &BatchRules::default(), 1).is_ok());
+            assert_eq!(batch.stream(LIMIT).unwrap().skip_to(Offset(2)), Ok(()));
+            assert_eq!(read(&bytes).unwrap(), records);
+        }
+    }
 }
 
 #[test]

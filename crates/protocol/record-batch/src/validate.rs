@@ -2,8 +2,8 @@
 
 use crate::{Batch, BatchError, Compression, RecordStream, TimestampType, framing::Framing};
 
-/// The maximum number of keyless records that an error lists. Validation stops at that count.
-const NULL_KEYS_MAX: usize = 100;
+/// The maximum number of records that an error lists. Validation stops at that count.
+const LISTED_RECORDS_MAX: usize = 100;
 
 /// The maximum number of records that a batch can claim for each of its bytes. Codecs reach about
 /// two, because all offsets differ. A segment holds 2^31 offsets, so it ends at 16 MiB at the
@@ -68,10 +68,12 @@ pub enum InvalidBatch {
     /// INVALID_RECORD (87).
     #[error("the batch is invalid: {0}")]
     Malformed(&'static str),
-    /// INVALID_RECORD (87). Contains the indexes of up to 100 records without a key, for the
-    /// `record_errors` of the response.
+    /// INVALID_RECORD (87). Contains the indexes of up to 100 records without a key.
     #[error("records in a compacted topic must have a key, but record {} has none", .0.first().unwrap_or(&0))]
     NullKeys(Vec<usize>),
+    /// INVALID_RECORD (87). Kafka accepts such a record, but kafka-python cannot read past it.
+    #[error("record {index} of the batch has a header whose name is not UTF-8; put binary data in the value")]
+    HeaderName { index: usize },
     /// MESSAGE_TOO_LARGE (10). Clients split such a batch and send the parts.
     #[error("the records exceed {max} bytes after decompression; send smaller batches")]
     DecompressedTooLarge {
@@ -86,15 +88,21 @@ pub enum InvalidBatch {
     #[error("the maximum timestamp of the batch differs from that of its records, which is {actual_ms}")]
     WrongMaxTimestamp { actual_ms: i64 },
     /// INVALID_TIMESTAMP (32).
-    #[error("timestamp {timestamp_ms} differs from the leader's time {now_ms} by more than {max_ms} ms")]
+    #[error("{first}")]
     Timestamp {
-        /// The timestamp that is out of range.
-        timestamp_ms: i64,
-        /// The maximum difference.
-        max_ms: i64,
-        /// The time on the leader's clock.
-        now_ms: i64,
+        first: InvalidTimestamp,
+        /// Up to 100 such records with their indexes. Empty if only the header was checked.
+        records: Vec<(usize, InvalidTimestamp)>,
     },
+}
+
+/// A timestamp that is too far from the leader's clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("timestamp {timestamp_ms} differs from the leader's time {now_ms} by more than {max_ms} ms")]
+pub struct InvalidTimestamp {
+    timestamp_ms: i64,
+    max_ms: i64,
+    now_ms: i64,
 }
 
 /// The time on the leader's wall clock.
@@ -146,7 +154,8 @@ pub fn validate_header(
     header.attributes.compression()?;
     check_header_fields(batch).map_err(InvalidBatch::Malformed)?;
     if rules.timestamp_type == TimestampType::CreateTime {
-        check_timestamp(header.max_timestamp_ms, rules, now.into())?;
+        check_timestamp(header.max_timestamp_ms, rules, now.into())
+            .map_err(|first| InvalidBatch::Timestamp { first, records: Vec::new() })?;
     }
     Ok(())
 }
@@ -188,9 +197,9 @@ fn check_header_fields(batch: &Batch<'_>) -> Result<(), &'static str> {
     }
 }
 
-fn check_timestamp(timestamp_ms: i64, rules: &BatchRules, now: LeaderTime) -> Result<(), InvalidBatch> {
+fn check_timestamp(timestamp_ms: i64, rules: &BatchRules, now: LeaderTime) -> Result<(), InvalidTimestamp> {
     let now_ms = now.ms;
-    let outside = |max_ms| Err(InvalidBatch::Timestamp { timestamp_ms, max_ms, now_ms });
+    let outside = |max_ms| Err(InvalidTimestamp { timestamp_ms, max_ms, now_ms });
     // Clients without a clock send -1, which Kafka accepts.
     if timestamp_ms == -1 || !now.is_confirmed {
         Ok(())
@@ -203,8 +212,8 @@ fn check_timestamp(timestamp_ms: i64, rules: &BatchRules, now: LeaderTime) -> Re
     }
 }
 
-/// Validates the record count and offsets and, depending on the rules, the keys and timestamps.
-/// Returns the maximum timestamp. Memory does not grow with the size of the records.
+/// Validates the record count and offsets and, depending on the rules, the keys, header names and
+/// timestamps. Returns the maximum timestamp. Memory does not grow with the size of the records.
 pub(super) fn check_records(
     records: &mut RecordStream<'_>,
     rules: &BatchRules,
@@ -214,8 +223,9 @@ pub(super) fn check_records(
         rules.records > RecordCheck::Header && rules.timestamp_type == TimestampType::CreateTime;
     let is_compressed = records.header().attributes.compression()? != Compression::None;
     let mut without_key = Vec::new();
+    let mut out_of_range = Vec::new();
     let mut max_timestamp_ms = -1;
-    let mut expected_delta = 0;
+    let mut expected_delta = 0_i32;
     while let Some(record) = records.next_outline() {
         let record = record.map_err(InvalidBatch::of_records)?;
         if record.offset_delta != expected_delta {
@@ -226,22 +236,46 @@ pub(super) fn check_records(
         if is_compressed && size > max {
             return Err(InvalidBatch::DecompressedRecordTooLarge { size, max });
         }
+        let index = || usize::try_from(expected_delta).unwrap_or(usize::MAX);
+        if !record.has_utf8_header_names && rules.records > RecordCheck::Header {
+            return Err(InvalidBatch::HeaderName { index: index() });
+        }
         if rules.records == RecordCheck::Keys && !record.has_key {
-            without_key.push(usize::try_from(expected_delta).unwrap_or(usize::MAX));
-            if without_key.len() == NULL_KEYS_MAX {
+            without_key.push(index());
+            if without_key.len() == LISTED_RECORDS_MAX {
                 break;
             }
         }
-        if checks_timestamps {
-            check_timestamp(record.timestamp_ms, rules, now)?;
+        if checks_timestamps && let Err(invalid) = check_timestamp(record.timestamp_ms, rules, now) {
+            out_of_range.push((index(), invalid));
+            if out_of_range.len() == LISTED_RECORDS_MAX {
+                break;
+            }
         }
         expected_delta = expected_delta.saturating_add(1);
         max_timestamp_ms = max_timestamp_ms.max(record.timestamp_ms);
+    }
+    if let Some(&(_, first)) = out_of_range.first() {
+        return Err(InvalidBatch::Timestamp { first, records: out_of_range });
     }
     if without_key.is_empty() { Ok(max_timestamp_ms) } else { Err(InvalidBatch::NullKeys(without_key)) }
 }
 
 impl InvalidBatch {
+    /// Returns the index of each record that has caused the error, with the reason. With these
+    /// `record_errors`, a producer can tell them from the valid records of the batch.
+    pub fn invalid_records(&self) -> Vec<(usize, String)> {
+        let without_key = |index: &usize| (*index, "records in a compacted topic must have a key".to_owned());
+        match self {
+            Self::NullKeys(records) => records.iter().map(without_key).collect(),
+            Self::HeaderName { index } => vec![(*index, "the name of a header is not UTF-8".to_owned())],
+            Self::Timestamp { records, .. } => {
+                records.iter().map(|(index, invalid)| (*index, invalid.to_string())).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Converts an error in the records of a client's batch.
     pub(super) fn of_records(error: BatchError) -> Self {
         match error {

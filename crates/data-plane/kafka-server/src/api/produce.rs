@@ -368,12 +368,12 @@ async fn produce(
 
 fn failed_partition(index: i32, code: ErrorCode, error: Option<&PartitionError>) -> PartitionProduceResponse {
     let record_errors = match error {
-        Some(PartitionError::Refused(RejectedBatch::Invalid(InvalidBatch::NullKeys(records)))) => {
-            let record = |index: &usize| BatchIndexAndErrorMessage {
-                batch_index: i32::try_from(*index).unwrap_or(i32::MAX),
-                batch_index_error_message: Some("records in a compacted topic must have a key".to_owned()),
+        Some(PartitionError::Refused(RejectedBatch::Invalid(invalid))) => {
+            let record = |(index, reason): (usize, String)| BatchIndexAndErrorMessage {
+                batch_index: i32::try_from(index).unwrap_or(i32::MAX),
+                batch_index_error_message: Some(reason),
             };
-            records.iter().map(record).collect()
+            invalid.invalid_records().into_iter().map(record).collect()
         }
         Some(PartitionError::InvalidRecords(records)) => records.iter().map(schemas::record_error).collect(),
         _ => Vec::new(),

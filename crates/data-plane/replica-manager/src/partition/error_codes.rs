@@ -43,6 +43,7 @@ fn from_refused_batch(refused: &RejectedBatch) -> ErrorCode {
             | InvalidBatch::Malformed(_)
             | InvalidBatch::WrongMaxTimestamp { .. }
             | InvalidBatch::NullKeys(_)
+            | InvalidBatch::HeaderName { .. }
             | InvalidBatch::DecompressedRecordTooLarge { .. } => ErrorCode::INVALID_RECORD,
             InvalidBatch::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
             InvalidBatch::Timestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
