@@ -2,6 +2,7 @@
 //! `LogConfig`).
 //!
 //! - `declarations`: each setting, for example `retention.ms`.
+//! - `portability`: the settings that can be copied to Apache Kafka.
 //! - `reader`: reads the typed value of one setting.
 //! - `removal`: compares the settings that can remove records.
 //! - `schemas`: the settings for the validation of records.
@@ -20,6 +21,7 @@
 //! [`ValueKind::AlwaysMet`]: crate::ValueKind::AlwaysMet
 
 mod declarations;
+mod portability;
 mod reader;
 mod removal;
 mod schemas;
@@ -28,6 +30,7 @@ mod values;
 
 pub use declarations::SETTINGS;
 pub(crate) use declarations::TOPIC_DEFAULTS;
+pub use portability::is_portable;
 pub use schemas::{SchemaValidation, SubjectNameStrategy, ValidationMode};
 pub use validation::{InvalidTopicConfig, validate, validate_change};
 pub use values::{

@@ -147,10 +147,10 @@ impl CreatedTopic {
             let effective = server.topic_values(&own, self.replicas, setting).into_iter().next()?;
             Some(CreatableTopicConfigs {
                 name: setting.name.to_owned(),
+                is_sensitive: !topic_config::is_portable(setting.name, &effective.value),
                 value: Some(effective.value),
                 read_only: false,
                 config_source: effective.source.code(),
-                is_sensitive: false,
             })
         });
         CreatableTopicResult {

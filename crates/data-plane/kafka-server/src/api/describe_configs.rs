@@ -5,7 +5,11 @@
 //! each broker for its own settings. For a group, they ask any broker, which returns its own
 //! defaults. Synonyms are the values of a setting at its other sources: the topic, the cluster
 //! metadata for this broker and for all brokers, the start options, and the default. Unset rate
-//! limits are omitted. No setting is secret.
+//! limits are omitted.
+//!
+//! No setting is secret. Topic settings that Apache Kafka would refuse are marked as sensitive and
+//! keep their values, so MirrorMaker does not copy them. It also skips read-only settings, but
+//! kafka-python refuses to change those. Another source would hide them from Terraform and Strimzi.
 //!
 //! A broker also returns some read-only properties, such as its id, with Kafka's names for them,
 //! and the levels of its loggers.
@@ -108,7 +112,7 @@ fn describe(
         ConfigResource::Topic(topic) => {
             let values = |setting| server.topic_values(&topic.configs, topic.replication_factor, setting);
             let settings = topic_config::SETTINGS.iter().filter(|setting| is_requested(setting.name));
-            Ok(settings.map(|setting| describe_setting(setting, values(setting), false)).collect())
+            Ok(settings.map(|setting| describe_topic_setting(setting, values(setting))).collect())
         }
         ConfigResource::Group(id) => {
             let own = server.own_configs(&ConfigResource::Group(id));
@@ -144,6 +148,11 @@ fn describe(
             Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
         }
     }
+}
+
+fn describe_topic_setting(setting: &Setting, values: Vec<ConfigValue>) -> DescribeConfigsResourceResult {
+    let is_sensitive = values.first().is_some_and(|it| !topic_config::is_portable(setting.name, &it.value));
+    DescribeConfigsResourceResult { is_sensitive, ..describe_setting(setting, values, false) }
 }
 
 /// Describes a setting that applies to all brokers.

@@ -31,7 +31,7 @@ use kafka_wire::{
     },
 };
 use metadata_client::api;
-use record_batch::{Batch, BatchBuilder, Compression, ProducerId, ProducerStamp};
+use record_batch::{Batch, BatchBuilder, Compression, NewRecord, ProducerId, ProducerStamp, RecordHeader};
 use sim::{SimCluster, eventually, scenario};
 use uuid::Uuid;
 
@@ -292,6 +292,55 @@ fn invalid_settings_are_refused_with_name_value_and_reason() {
             assert_eq!(result.0.is_none(), !config.read_only, "{}: {result:?}", config.name);
             assert_eq!(result.1.contains("read-only"), config.read_only, "{}: {result:?}", config.name);
         }
+    });
+}
+
+#[test]
+fn a_header_name_that_is_not_utf8_is_refused_with_the_index_of_its_record() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        let mut batch = BatchBuilder::default();
+        for key in [b"a", b"\xff", b"c"] {
+            let headers = &[RecordHeader { key, value: None }];
+            batch.push(&NewRecord { timestamp_ms: 1_000, headers, ..NewRecord::default() });
+        }
+        let refused = cluster.produce(batch.build(Offset(0)).unwrap().into()).await;
+        assert_eq!(refused.error_code, ErrorCode::INVALID_RECORD);
+        assert_eq!(refused.record_errors.iter().map(|it| it.batch_index).collect::<Vec<_>>(), [1]);
+        assert_eq!(cluster.produce(small_batch()).await.base_offset, 1);
+    });
+}
+
+/// The topic settings that Apache Kafka 4.4 accepts. `cargo xtask long migration` asks a real one.
+const KAFKA_SETTINGS: &str = "cleanup.policy compression.gzip.level compression.lz4.level compression.type \
+    compression.zstd.level delete.retention.ms errors.deadletterqueue.group.enable file.delete.delay.ms \
+    flush.messages flush.ms follower.replication.throttled.replicas index.interval.bytes \
+    leader.replication.throttled.replicas local.retention.bytes local.retention.ms max.compaction.lag.ms \
+    max.decompressed.message.bytes max.message.bytes message.timestamp.after.max.ms \
+    message.timestamp.before.max.ms message.timestamp.type min.cleanable.dirty.ratio min.compaction.lag.ms \
+    min.insync.replicas preallocate remote.copy.lag.bytes remote.copy.lag.ms remote.log.copy.disable \
+    remote.log.delete.on.disable remote.storage.enable retention.bytes retention.ms segment.bytes \
+    segment.index.bytes segment.jitter.ms segment.ms unclean.leader.election.enable";
+
+#[test]
+fn mirror_maker_copies_only_settings_that_kafka_accepts() {
+    scenario(async |cluster| {
+        let cluster = TestCluster::new(cluster, &[]).await;
+        let copied_after = async |setting: &str, value: &str| -> Vec<String> {
+            let (code, message) = cluster.alter_configs(TOPIC, "orders", &[(setting, SET, value)]).await;
+            assert_eq!(code, ErrorCode::NONE, "{message}");
+            let configs = cluster.describe_configs(TOPIC, "orders").await;
+            // Tools that manage topics need the value and the source, and skip read-only settings.
+            let changed = configs.iter().find(|it| it.name == setting).unwrap();
+            assert_eq!((changed.value.as_deref(), changed.config_source), (Some(value), 1));
+            assert!(configs.iter().all(|it| !it.read_only));
+            configs.into_iter().filter(|it| !it.is_sensitive).map(|it| it.name).collect()
+        };
+        let all: Vec<&str> = KAFKA_SETTINGS.split_whitespace().collect();
+        let without = |name: &str| all.iter().copied().filter(|it| *it != name).collect::<Vec<_>>();
+        assert_eq!(copied_after("deletion.protection", "true").await, all);
+        assert_eq!(copied_after("segment.bytes", "1048575").await, without("segment.bytes"));
+        assert_eq!(copied_after("segment.bytes", "1048576").await, all);
     });
 }
 

@@ -46,7 +46,7 @@ pub enum Part {
     SchemaFormats,
     /// Partition counts and assignments of streams groups next to Kafka's, with 100,000 cases each
     StreamsJudge,
-    /// The migration from a secured Apache Kafka, and back
+    /// The migration from a secured Apache Kafka and back, and the way out with MirrorMaker
     Migration,
     /// The guides for Kafka Connect with Debezium and for Flink
     Guides,
@@ -148,12 +148,15 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             let tests = "test(/^clients::streams_judge::/)";
             nextest.run(summary, "streams judge", tests, unmet, |it| it.env("DMQ_STREAMS_CASES", "100000"));
         }
-        Part::Migration => summary.check("migration from Apache Kafka", || {
-            process::run(
-                process::command("scripts/compat/mirror-secured/run.py")
-                    .env("DMQ", build.directory.join("dmq")),
-            )
-        }),
+        Part::Migration => {
+            for (name, script) in [
+                ("migration from Apache Kafka", "scripts/compat/mirror-secured/run.py"),
+                ("migration to Apache Kafka", "scripts/compat/leaving.py"),
+            ] {
+                let dmq = build.directory.join("dmq");
+                summary.check(name, || process::run(process::command(script).env("DMQ", dmq)));
+            }
+        }
         Part::Guides => nextest.run(summary, "guides", requirements::LONG_GUIDES, unmet, |command| command),
         Part::Package => summary.check("packages", test_packages),
         Part::Containers => lab::CONTAINERS.run(summary, &build.directory.join("dmq")),
