@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn options_can_name_several_listeners() {
-        let both = ["--listeners", "INTERNAL://0.0.0.0:9092,EXTERNAL://0.0.0.0:19092"];
+        let both = ["--listeners", "INTERNAL://:9092,EXTERNAL://0.0.0.0:19092"];
         let advertised = ["--advertised-listeners", "external://example.com:443"];
         assert_eq!(
             listeners(&[both, advertised].concat()).unwrap(),

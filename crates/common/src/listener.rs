@@ -163,7 +163,9 @@ impl std::str::FromStr for Listener {
     fn from_str(text: &str) -> Result<Self, InvalidListener> {
         let (name, address) = text.split_once("://").ok_or(InvalidListener::Form)?;
         let name = ListenerName::new(name)?;
-        let endpoint = Endpoint::parse(address).ok_or(InvalidListener::Form)?;
+        // As in Kafka, an empty host means all addresses.
+        let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
+        let endpoint = Endpoint::parse(&format!("{any_host}{address}")).ok_or(InvalidListener::Form)?;
         let protocol = SecurityProtocol::of_listener(&name);
         Ok(Self { name, protocol, host: endpoint.host().to_owned(), port: endpoint.port() })
     }

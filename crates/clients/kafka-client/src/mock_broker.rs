@@ -67,7 +67,7 @@ impl MockBroker {
 
 /// Listens on a free port, which is in memory if the clock is paused.
 pub(crate) async fn listen() -> (Listener, Address) {
-    let listener = Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
+    let listener = Listener::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = Address::new("127.0.0.1", listener.local_addr().unwrap().port());
     (listener, address)
 }

@@ -5,11 +5,7 @@
 //! librdkafka does not retry after such a response: its administrative requests then wait for
 //! minutes.
 
-use std::{
-    io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::Arc,
-};
+use std::{io, net::SocketAddr, sync::Arc};
 
 use common::{Broker, ListenerName};
 use futures_util::future::join_all;
@@ -55,12 +51,7 @@ pub async fn bind(name: ListenerName, host: &str, port: u16) -> Result<BoundList
 async fn bind_all(host: &str, port: u16) -> Result<Vec<ReservedPort>, BindError> {
     let mut ports: Vec<ReservedPort> = Vec::new();
     let mut bound: Vec<SocketAddr> = Vec::new();
-    let mut addresses = runtime::listen::resolve(host, port).await?;
-    // Clients of `0.0.0.0` on this machine also use `localhost`. A simulated host has one address.
-    if host.parse() == Ok(Ipv4Addr::UNSPECIFIED) && !transport::simulation::is_active() {
-        addresses.push((Ipv6Addr::LOCALHOST, port).into());
-    }
-    for address in addresses {
+    for address in runtime::listen::resolve(host, port).await? {
         let address = SocketAddr::new(address.ip(), bound.first().map_or(port, SocketAddr::port));
         if bound.contains(&address) {
             continue;
@@ -189,13 +180,5 @@ mod tests {
         assert!(TcpStream::connect(("127.0.0.1", port)).await.is_ok());
         assert!(matches!(listen(second.ports), Err(BindError::InUse { .. })));
         assert!(matches!(bind(port).await, Err(BindError::InUse { .. })));
-    }
-
-    #[tokio::test]
-    async fn a_listener_on_all_ipv4_addresses_also_has_the_ipv6_loopback_address() {
-        let listener = bind(ListenerName::PLAINTEXT, "0.0.0.0", 0).await.unwrap();
-        let bound: Vec<_> = listener.ports.iter().map(|port| port.local_addr().unwrap()).collect();
-        let has_ipv6 = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
-        assert_eq!(bound.contains(&(Ipv6Addr::LOCALHOST, listener.port()).into()), has_ipv6, "{bound:?}");
     }
 }

@@ -82,8 +82,8 @@ impl HostPattern {
 }
 
 impl KnownHosts {
-    /// Collects the hosts of all cluster nodes, this machine's name, and the `additional` names.
-    /// `own` are the hosts of this process, which the file may lack.
+    /// Collects the hosts of all cluster nodes and their Kafka listeners, this machine's name, and
+    /// the `additional` names. `own` are the hosts of this process, which the file may lack.
     pub fn of<'a>(
         config: &'a ClusterConfig,
         own: impl IntoIterator<Item = &'a str>,
@@ -92,7 +92,10 @@ impl KnownHosts {
         let nodes = config.metadata_nodes.iter().map(|node| (&node.host, &node.url));
         let brokers = config.brokers.iter().map(|broker| (&broker.host, &broker.url));
         let hosts = nodes.chain(brokers).flat_map(|(host, url)| [host.as_str(), authority_of(url)]);
-        Self::new(hosts.chain(own), additional)
+        let listeners = config.brokers.iter().flat_map(|broker| &broker.listeners);
+        let listeners = listeners.flat_map(|it| [it.host.as_str(), it.advertised_host.as_str()]);
+        let advertised = config.brokers.iter().filter_map(|broker| broker.kafka_host.as_deref());
+        Self::new(hosts.chain(listeners).chain(advertised).chain(own), additional)
     }
 
     /// Collects `hosts`, the name of this machine, and `additional` names.
@@ -264,12 +267,16 @@ impl fmt::Display for HostPattern {
 
 #[cfg(test)]
 mod tests {
+    use settings::services_json::ListenerEntry;
+
     use super::*;
 
     fn hosts() -> KnownHosts {
         let mut config = ClusterConfig::local(1, 1);
         config.metadata_nodes[0].url = "http://Node-1.example.com:9091".to_owned();
         config.brokers[0].host = "broker-1".to_owned();
+        config.brokers[0].kafka_host = Some("public".to_owned());
+        config.brokers[0].listeners = vec![ListenerEntry::plaintext("0.0.0.0", 9092, "kafka")];
         let additional = ["dmq.example.net", "*.svc.cluster.local"].map(|name| name.parse().unwrap());
         KnownHosts::of(&config, Some("Flag"), &additional)
     }
@@ -302,6 +309,8 @@ mod tests {
             "node-1.example.com:9091",
             "NODE-1.example.com.",
             "broker-1:8081",
+            "public:8081",
+            "kafka:8081",
             "flag",
             "dmq.example.net",
             "broker-0.brokers.default.svc.cluster.local:8081",

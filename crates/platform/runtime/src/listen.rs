@@ -47,8 +47,9 @@ pub async fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, BindError
 }
 
 /// Listens on the first address of `host`:`port`. Port 0 selects a free port.
+/// Both `0.0.0.0` and `::` mean all addresses of IPv4 and IPv6.
 pub async fn bind(host: &str, port: u16) -> Result<Listener, BindError> {
     let addresses = resolve(host, port).await?;
     let address = *addresses.first().ok_or_else(|| BindError::no_address(host, port))?;
-    Listener::bind(address).await.map_err(|source| BindError::new(address, source))
+    Listener::bind(address).map_err(|source| BindError::new(address, source))
 }

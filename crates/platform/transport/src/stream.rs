@@ -66,8 +66,8 @@ impl Stream {
     /// Returns the I/O error.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match self {
-            Self::Plain(socket) => socket.peer_addr(),
-            Self::Tls(stream) => stream.socket().peer_addr(),
+            Self::Plain(socket) => socket.peer_addr().map(crate::listener::canonical),
+            Self::Tls(stream) => stream.socket().peer_addr().map(crate::listener::canonical),
             Self::Simulated(stream) => Ok(stream.socket().peer_address()),
         }
     }

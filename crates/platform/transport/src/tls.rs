@@ -284,7 +284,7 @@ impl Tls {
         socket: TcpStream,
         listener: Option<&ListenerName>,
     ) -> io::Result<TlsStream> {
-        let peer = socket.peer_addr()?;
+        let peer = crate::listener::canonical(socket.peer_addr()?);
         let slot = self.slots.begin(peer.ip());
         let (credentials, generation) = self.credentials.with_generation();
         let config = listener
