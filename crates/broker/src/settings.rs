@@ -170,10 +170,12 @@ impl Settings {
         {
             return Err(InvalidSettings::NoAdvertisedHost(host.clone()));
         }
+        let kafka_hosts = listeners.iter().flat_map(|it| [&*it.host, &*it.advertised_host]);
+        let own_hosts = kafka_hosts.chain([&*listen_host, &*advertised_host]);
         Ok(Self {
             broker_id: options.id,
             cluster_id: config.cluster_id.clone(),
-            known_hosts: KnownHosts::of(config, [&*listen_host, &*advertised_host], &options.allowed_hosts),
+            known_hosts: KnownHosts::of(config, own_hosts, &options.allowed_hosts),
             listeners,
             listen_host,
             listen_port,
@@ -478,7 +480,7 @@ mod tests {
         let kafka: Vec<_> = settings.listeners.iter().map(|it| it.advertised().to_string()).collect();
         assert_eq!(kafka, ["A://pod:1", "B://proxy:2"]);
         assert_eq!((settings.advertised_host.as_str(), settings.listen_host.as_str()), ("pod", "0.0.0.0"));
-        assert_eq!(settings.known_hosts, KnownHosts::of(&config, ["pod"], &[]));
+        assert_eq!(settings.known_hosts, KnownHosts::of(&config, ["pod", "proxy"], &[]));
     }
 
     #[test]
@@ -530,6 +532,14 @@ mod tests {
                 assert!((1..=10_000).contains(&topic.partitions), "{text}");
             }
         }
+    }
+
+    #[test]
+    fn kafkas_value_for_no_limit_is_not_read_as_a_small_limit() {
+        let limits = |text| KafkaLimits::new(&BrokerConfig::parse([text]).unwrap());
+        assert!(limits("connections.max.idle.ms=-1").idle_timeout > Duration::from_secs(1 << 30));
+        let pools = |limits: KafkaLimits| (limits.queued_bytes_max, limits.sending_bytes_max);
+        assert_eq!(pools(limits("queued.max.request.bytes=-1")), pools(limits("num.partitions=1")));
     }
 
     /// 40,000 does not fit into the 16 bits that the Kafka protocol uses for a replication factor.

@@ -26,6 +26,6 @@ pub use family::SettingFamily;
 pub use offset_reset::OffsetReset;
 pub use quantity::Quantity;
 pub use setting::{Configs, Setting, ValueKind};
-pub use setting_key::{RateLimit, SettingKey, SettingValue};
+pub use setting_key::{RateLimit, SettingKey, SettingValue, TimeLimit};
 pub use topic_config::TopicConfig;
 pub use unit::{Unit, has_ambiguous_unit, parse_duration_ms, parse_size_bytes};

@@ -150,6 +150,20 @@ impl SettingValue for Duration {
     }
 }
 
+/// A duration of at least 1 ms that users can turn off with -1. That is read as 100 years.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TimeLimit(pub Duration);
+
+impl SettingValue for TimeLimit {
+    const RANGE: Option<(i64, i64)> = Some((-1, i64::MAX));
+
+    fn read(text: &str, kind: &ValueKind) -> Option<Self> {
+        let number = parse_number(text, kind)?;
+        let limit_ms = if number < 0 { DURATION_MS_MAX } else { number.clamp(1, DURATION_MS_MAX) };
+        Some(Self(Duration::from_millis(limit_ms.unsigned_abs())))
+    }
+}
+
 /// A rate in bytes per second. `None` is unlimited; users express this as `i64::MAX`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RateLimit(pub Option<u64>);

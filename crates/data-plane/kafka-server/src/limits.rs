@@ -49,11 +49,15 @@ impl KafkaLimits {
     /// Reads the limits from the broker's settings.
     pub fn new(config: &BrokerConfig) -> Self {
         let setting = broker_config::QUEUED_MAX_REQUEST_BYTES;
-        let queued_bytes_max = config.get_within(setting, MemoryShare::KafkaRequests.bytes());
-        let configured = config.is_set(setting).then_some(queued_bytes_max.max(BUDGET_BYTES_MIN));
+        let given = config.is_set(setting).then(|| config.get(setting)).filter(|bytes| *bytes > 0);
+        let bytes = given.unwrap_or_else(|| setting.read(None)).clamp(1 << 20, i32::MAX.into());
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let queued_bytes_max =
+            if given.is_some() { bytes } else { bytes.min(MemoryShare::KafkaRequests.bytes()) };
+        let configured = given.map(|_| bytes.max(BUDGET_BYTES_MIN));
         Self {
             connections_max: MemoryShare::KafkaConnections.count(CONNECTION_BYTES),
-            idle_timeout: config.get(broker_config::CONNECTIONS_MAX_IDLE_MS),
+            idle_timeout: config.get(broker_config::CONNECTIONS_MAX_IDLE_MS).0,
             session_max: Some(config.get(broker_config::CONNECTIONS_MAX_REAUTH_MS))
                 .filter(|time| !time.is_zero()),
             request_bytes_max: config.request_bytes_max(),

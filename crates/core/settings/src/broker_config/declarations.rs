@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::UpdateMode::{self, ClusterWide, PerBroker, ReadOnly, SingleBroker};
 use crate::{
-    RateLimit, Setting, SettingKey, ValueKind,
+    RateLimit, Setting, SettingKey, TimeLimit, ValueKind,
     setting_key::{SettingValue, holds_all},
 };
 
@@ -57,8 +57,8 @@ settings! {
     ClusterWide "clock.jump.pause.ms" CLOCK_JUMP_PAUSE_MS: Duration = long(0), "3600000",
         "Time for which nothing is deleted by age after the clocks have jumped, or after a broker was down \
          for more than an hour (not in Kafka). 0 accepts the new time at once.";
-    ReadOnly "connections.max.idle.ms" CONNECTIONS_MAX_IDLE_MS: Duration = long(1), "600000",
-        "Close connections that have been idle for longer than this.";
+    ReadOnly "connections.max.idle.ms" CONNECTIONS_MAX_IDLE_MS: TimeLimit = long(-1), "600000",
+        "Close connections that have been idle for longer than this. -1 means never.";
     ReadOnly "connections.max.reauth.ms" CONNECTIONS_MAX_REAUTH_MS: Duration = long(0), "0",
         "Time after which a client must log in again on its connection. 0 means never.";
     SingleBroker "cordoned.log.dirs" CORDONED_LOG_DIRS: String = ValueKind::ListOf(&["*"]), "",
@@ -217,7 +217,7 @@ settings! {
     PerBroker "group.streams.task.offset.interval.ms" GROUP_STREAMS_TASK_OFFSET_INTERVAL_MS: i32 =
         int(1), "60000",
         "Interval at which the members of streams groups report the offsets of their local state.";
-    PerBroker "group.min.session.timeout.ms" GROUP_MIN_SESSION_TIMEOUT_MS: i32 = int(1), "6000",
+    PerBroker "group.min.session.timeout.ms" GROUP_MIN_SESSION_TIMEOUT_MS: i32 = int(0), "6000",
         "Minimum session timeout of a member of a classic group.";
     PerBroker "leader.replication.throttled.rate" LEADER_REPLICATION_THROTTLED_RATE: RateLimit =
         long(0), LONG_MAX,
@@ -283,8 +283,9 @@ settings! {
     ReadOnly "producer.state.memory.max.bytes" PRODUCER_STATE_MEMORY_MAX_BYTES: usize = long(1_048_576), "1073741824",
         "Memory for the state of idempotent producers in all replicas, in bytes (not in Kafka). Aborted \
          transactions get half as much again. The default follows the cgroup's limit.";
-    ReadOnly "queued.max.request.bytes" QUEUED_MAX_REQUEST_BYTES: usize = int(1_048_576), "134217728",
-        "Size of each memory pool for Kafka clients, in bytes. The default follows the cgroup's limit.";
+    ReadOnly "queued.max.request.bytes" QUEUED_MAX_REQUEST_BYTES: i64 = long(-1), "134217728",
+        "Size of each memory pool for Kafka clients, in bytes. 1 MiB to 2 GiB are used. The default follows the \
+         cgroup's limit. -1 and 0 select the default (no limit in Kafka).";
     ReadOnly "remote.storage.cache.bytes" REMOTE_STORAGE_CACHE_BYTES: usize = long(16_777_216), "67108864",
         "Memory for records that are read from object storage, in bytes (not in Kafka).";
     ReadOnly "remote.storage.url" REMOTE_STORAGE_URL: String = ValueKind::Text, "",

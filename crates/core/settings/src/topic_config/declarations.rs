@@ -99,7 +99,7 @@ settings! {
         ValueKind::ThrottledReplicas, "",
         "Replicas whose replication is throttled on the follower.";
     "index.interval.bytes" INDEX_INTERVAL_BYTES: i64 =
-        ValueKind::AlwaysMet { max: 4096, why: "every batch has an index entry" }, "4096",
+        ValueKind::AlwaysMet { max: i32::MAX as i64, why: "every batch has an index entry" }, "4096",
         "Maximum number of log bytes between two entries of the offset index, except for larger batches.";
     "leader.replication.throttled.replicas" LEADER_REPLICATION_THROTTLED_REPLICAS: String =
         ValueKind::ThrottledReplicas, "",

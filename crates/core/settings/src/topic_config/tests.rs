@@ -102,9 +102,10 @@ fn messages_name_the_setting_the_value_and_the_bound() {
         message("preallocate", "true"),
         "`preallocate` is \"true\"; it must be `false`, because files grow as records are appended"
     );
+    assert_eq!(validate_one("index.interval.bytes", "8192"), Ok(()));
     assert_eq!(
-        message("index.interval.bytes", "8192"),
-        "`index.interval.bytes` is \"8192\"; it must be a whole number from 0 to 4096, because every batch \
+        message("index.interval.bytes", "-1"),
+        "`index.interval.bytes` is \"-1\"; it must be a whole number from 0 to 2147483647, because every batch \
          has an index entry"
     );
     assert_eq!(message("retention", "1"), "unknown topic setting `retention`");
