@@ -33,9 +33,10 @@ FROM busybox:1.37.0-musl
 LABEL org.opencontainers.image.title="DistributedMQ" \
       org.opencontainers.image.description="Kafka-compatible message broker"
 COPY --from=files /files /
-USER 10001:10001
+# The user of apache/kafka.
+USER 1000:1000
 WORKDIR /var/lib/dmq
 VOLUME /var/lib/dmq
 EXPOSE 9092
 ENTRYPOINT ["/usr/bin/entrypoint"]
-CMD ["standalone"]
+CMD ["/etc/kafka/docker/run"]

@@ -28,6 +28,7 @@ services:
     image: dmq
     # No registry has the image.
     pull_policy: never
+    user: "10001:10001"
     # HTTP requests can use this name, too.
     hostname: dmq
     command: ["up", "--console-host", "0.0.0.0", "--console-port", "8080"]

@@ -44,6 +44,7 @@ x-dmq: &dmq
   image: dmq-production
   # The service `certificates` builds the image. No registry has it.
   pull_policy: never
+  user: "10001:10001"
 
 x-environment: &environment
   DMQ_SERVICES: /etc/dmq/services.json

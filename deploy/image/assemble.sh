@@ -30,18 +30,24 @@ script() {
 }
 
 # The start scripts that Testcontainers copies into a container call these programs of other Kafka images.
+# As there, arguments are variables, and the log is on standard output.
 script /bin/bash 'exec /bin/sh "$@"'
+ln -s ../../bin/env "$root/usr/bin/env"
 for path in /etc/kafka/docker/run /etc/confluent/docker/run /etc/confluent/docker/launch; do
-    script "$path" 'exec dmq standalone'
+    script "$path" 'exec env "$@" dmq standalone 2>&1'
 done
 script /etc/confluent/docker/bash-config ''
 script /etc/confluent/docker/configure ''
 
-{ cat /etc/passwd && echo 'dmq:x:10001:10001::/var/lib/dmq:/bin/sh'; } >"$root/etc/passwd"
-{ cat /etc/group && echo 'dmq:x:10001:'; } >"$root/etc/group"
+# appuser is the user of Kafka's image, and dmq that of the chart and of the Compose files.
+cp /etc/passwd /etc/group "$root/etc/"
+for user in appuser:1000 dmq:10001; do
+    echo "${user%:*}:x:${user#*:}:${user#*:}::/var/lib/dmq:/bin/sh" >>"$root/etc/passwd"
+    echo "${user%:*}:x:${user#*:}:" >>"$root/etc/group"
+done
 # A new volume gets the mode of its mount point, and the container can have any user id.
-for directory in /var/lib/dmq /var/lib/kafka/data; do
+for directory in /var/lib/dmq /var/lib/kafka/data /opt/kafka /opt/kafka/config /etc/kafka/secrets /mnt/shared/config; do
     mkdir -p "$root$directory"
-    chown 10001:10001 "$root$directory"
+    chown 1000:1000 "$root$directory"
     chmod 1777 "$root$directory"
 done

@@ -31,6 +31,8 @@ new_root() {
 add_libraries() {
     { ldd "$@" 2>/dev/null || true; } | sed -n 's,^\t[^/]*\(/[^ ]*\) (.*,\1,p' | sort -u |
         xargs --no-run-if-empty cp --parents --dereference -t "$root"
+    # The loader needs it for libraries outside its default directories.
+    cp /etc/ld.so.cache "$root/etc/"
 }
 
 # pack TAG CONFIG: writes the archive. CONFIG is JSON.

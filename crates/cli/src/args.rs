@@ -101,8 +101,9 @@ enum Command {
     Dev(DevCommand),
     /// Run one broker in place of Kafka's image; the default command of the container image
     ///
-    /// The KAFKA_* variables of the image apache/kafka configure it. By default, it accepts Kafka
-    /// clients on port 9092 of all addresses, without TLS or logins.
+    /// As in the image apache/kafka, /mnt/shared/config/server.properties and the KAFKA_* variables
+    /// configure it. By default, it accepts Kafka clients on port 9092 of all addresses, without
+    /// TLS or logins.
     #[command(hide = true)]
     Standalone(StandaloneCommand),
     /// Serve the web console of a cluster; `dmq up` includes it

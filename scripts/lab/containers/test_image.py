@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import subprocess
 
 import pytest
 from testcontainers.community.kafka import KafkaContainer
@@ -56,10 +57,30 @@ def test_the_documented_service_starts(tmp_path):
     assert round_trip("127.0.0.1:9092") == "hello\n"
 
 
+def test_a_mounted_file_and_a_directory_of_kafkas_user(tmp_path):
+    (tmp_path / "server.properties").write_text("num.partitions=3\n")
+    run(f"chmod 755 {tmp_path}; install --directory --owner 1000 --mode 700 {tmp_path}/data")
+    volumes = f"-v {tmp_path}:/mnt/shared/config:ro -v {tmp_path}/data:/tmp/kraft-combined-logs"
+    run(f"docker run -d --name kafka {volumes} -p 127.0.0.1:9092:9092 dmq")
+    wait_until("docker logs kafka 2>/dev/null | grep 'Kafka Server started'")
+    assert round_trip("127.0.0.1:9092") == "hello\n"
+    assert "with 3 partitions" in run("kcat -b 127.0.0.1:9092 -L -t greetings")
+    assert (tmp_path / "data/broker").is_dir()
+
+
+@pytest.mark.parametrize("command", ["$MODULES/kafka_module", f"node {HERE}/kafka_module.cjs"], ids=["go", "node"])
+def test_testcontainers_for(command):
+    run("docker tag dmq dmq:8.0.0")
+    script = f"TESTCONTAINERS_RYUK_DISABLED=true NODE_PATH=$MODULES/node_modules exec {command}"
+    with subprocess.Popen(script, shell=True, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as module:
+        assert round_trip(module.stdout.readline().strip()) == "hello\n"
+    assert module.returncode == 0
+
+
 def test_testcontainers_for_java():
     # The first property selects a version of the API that the engine has.
     version = run("docker version --format '{{.Server.APIVersion}}'").strip()
-    java = f"java -Dapi.version={version} -cp '{os.environ['JARS']}/*' {HERE}/KafkaModule.java"
+    java = f"java -Dapi.version={version} -cp '{os.environ['MODULES']}/jars/*' {HERE}/KafkaModule.java"
     # Both of these features need other images.
     output = run(f"TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_CHECKS_DISABLE=true {java}")
     assert output.count("read [committed]") == 2

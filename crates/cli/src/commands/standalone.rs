@@ -1,5 +1,7 @@
 //! Arguments and output of `dmq standalone`.
 
+use std::io::Write as _;
+
 use clap::Args;
 use itertools::Itertools as _;
 use launcher::standalone::{
@@ -9,7 +11,7 @@ use launcher::standalone::{
 use runtime::telemetry::LogOptions;
 use settings::services_json::ListenerEntry;
 
-use crate::{commands::up::LineFormatter, connection::ConnectionArgs, exit::Failure, output::say};
+use crate::{commands::up::LineFormatter, connection::ConnectionArgs, exit::Failure};
 
 /// The ports that no `KAFKA_*` variable describes.
 #[derive(Debug, Clone, Copy, Args)]
@@ -57,10 +59,12 @@ impl StandaloneCommand {
 
 fn announce(standalone: &StandaloneConfig) {
     let addresses = standalone.listeners.iter().map(ListenerEntry::advertised).join(", ");
-    say!("The broker is ready for Kafka clients at {addresses}");
-    // Each Testcontainers module waits for one of these phrases of Kafka's log.
-    say!(
-        "For Testcontainers: Transitioning from RECOVERY to RUNNING; Kafka Server started; \
+    // Each Testcontainers module waits for one of these phrases of Kafka's log, which is on
+    // standard output. A closed stream must not stop the broker.
+    let _ = writeln!(
+        std::io::stdout(),
+        "The broker is ready for Kafka clients at {addresses}\n\
+         For Testcontainers: Transitioning from RECOVERY to RUNNING; Kafka Server started; \
          [KafkaServer id={}] started",
         standalone.broker_id
     );

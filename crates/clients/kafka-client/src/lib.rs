@@ -48,7 +48,7 @@ pub use connection::{
 pub use consumer::{ConsumeError, Consumer, ConsumerOptions, FetchedRecords, IsolationLevel, StartAt};
 pub use disk_usage::DiskUsage;
 pub use fetch_session::FetchSession;
-pub use foreign::{ForeignCluster, RegistrySettings, UserCredentials};
+pub use foreign::{ForeignCluster, RegistrySettings, UserCredentials, read_properties};
 pub use group::{
     AssignmentChange, ChangeKind, CommittedOffset, CommittedOffsets, GroupError, GroupMember, GroupMetadata,
     GroupOptions, GroupProtocol, GroupView,

@@ -15,7 +15,7 @@ use runtime::blocking;
 use tokio::{sync::Mutex, time::Instant};
 use transport::{PasswordLogin, Stream, Tls};
 
-pub use self::registry::RegistrySettings;
+pub use self::{properties::read_properties, registry::RegistrySettings};
 use self::{
     sasl::SaslLogin,
     settings::{ClientSettings, Encryption},

@@ -27,6 +27,14 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     read().map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
+/// Reads a file of Java properties.
+///
+/// # Errors
+/// The message names the file and the line, but never a value.
+pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, String> {
+    parse(&String::from_utf8_lossy(&read_file(path)?)).map_err(|error| format!("{}: {error}", path.display()))
+}
+
 /// Parses lines of the form `name=value`, with comments, escapes and continued lines.
 pub(super) fn parse(text: &str) -> Result<Properties, String> {
     let mut properties = Properties::new();

@@ -55,8 +55,12 @@ pub(super) const KUBERNETES: LabTests = LabTests {
 pub(super) const CONTAINERS: LabTests = LabTests {
     phase: "the image and Compose",
     script: "scripts/lab/containers.sh",
-    packages: &[("default-jdk-headless", Program("javac")), ("maven", Program("mvn"))],
-    tools: &[tools::COMPOSE, tools::BUILDX],
+    packages: &[
+        ("default-jdk-headless", Program("javac")),
+        ("maven", Program("mvn")),
+        ("npm", Program("npm")),
+    ],
+    tools: &[tools::COMPOSE, tools::BUILDX, tools::GO],
 };
 
 impl LabTests {

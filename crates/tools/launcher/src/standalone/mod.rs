@@ -2,11 +2,14 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`variables`] | translates the `KAFKA_*` variables, and refuses those that it cannot honour |
-//! | `listeners` | the variables that describe listeners |
+//! | `environment` | reads `server.properties` and the `KAFKA_*` variables |
+//! | [`variables`] | translates these settings, and refuses those that it cannot honour |
+//! | `listeners` | the settings that describe listeners |
+//! | `kafka_only` | the settings of Kafka that have no equivalent |
 //! | [`run`] | runs the broker and its metadata node |
 
 mod environment;
+mod kafka_only;
 mod listeners;
 pub mod run;
 #[cfg(test)]

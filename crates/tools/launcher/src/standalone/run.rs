@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -31,7 +32,7 @@ use settings::{
 use tokio::sync::mpsc;
 
 use super::{
-    environment::Variables,
+    environment::Properties,
     listeners::{ANY_HOST, LOOPBACK},
     variables::StandaloneConfig,
 };
@@ -39,6 +40,10 @@ use crate::up::run::{ECHO_LINES, failure_of};
 
 /// How long the metadata node may take to start.
 const START_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The default log directories of Kafka's images. Without `log.dirs`, a volume at one of them gets
+/// the data.
+const VOLUMES: [&str; 3] = ["/tmp/kraft-combined-logs", "/tmp/kafka-logs", "/var/lib/kafka/data"];
 
 /// The ports that no `KAFKA_*` variable describes. If a Kafka listener has one of them, the next
 /// higher one is used.
@@ -66,14 +71,12 @@ pub async fn run_standalone(options: StandaloneOptions<'_>) -> Result<(), Failur
     let StandaloneOptions { ports, log, connect, reporter, announce } = options;
     let tasks = Tasks::new();
     runtime::shutdown::watch_signals(&tasks)?;
-    let variables = std::env::vars_os()
-        .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()));
-    let standalone = StandaloneConfig::new(Variables::new(variables)).map_err(Failure::usage)?;
-    if !standalone.ignored.is_empty() {
-        reporter.inform(&format!(
-            "These variables have no equivalent and are ignored: {}",
-            standalone.ignored.join(", ")
-        ));
+    let mut standalone = Properties::of_process().and_then(StandaloneConfig::new).map_err(Failure::usage)?;
+    for (why, origins) in &standalone.ignored {
+        reporter.inform(&format!("Ignored, because {why}: {}", origins.join(", ")));
+    }
+    if standalone.log_dirs.is_empty() {
+        standalone.log_dirs.extend(VOLUMES.into_iter().find(|it| is_mount_point(it)).map(str::to_owned));
     }
     refuse_kafka_data(&standalone.log_dirs)?;
     let directory = std::path::absolute(CLUSTER_DIRECTORY).map_err(Failure::failed)?;
@@ -117,6 +120,11 @@ pub async fn run_standalone(options: StandaloneOptions<'_>) -> Result<(), Failur
     }
     running.stop(lines).await;
     started.and_then(|_| running.check_exits().map_err(Failure::failed))
+}
+
+fn is_mount_point(directory: &str) -> bool {
+    let device = |path: &str| std::fs::metadata(path).ok().map(|metadata| metadata.dev());
+    device(directory) != device(&format!("{directory}/.."))
 }
 
 /// Otherwise, the topics in such a directory would seem to be lost.
@@ -174,7 +182,7 @@ pub(super) fn cluster_config(
     });
     // The parser checks the bounds of all fields.
     ClusterConfig::parse(&config.to_json())
-        .map_err(|errors| Failure::usage(format!("the variables describe an invalid broker:\n{errors}")))
+        .map_err(|errors| Failure::usage(format!("the settings describe an invalid broker:\n{errors}")))
 }
 
 /// Stores the settings before the broker starts, so that its first client gets them.

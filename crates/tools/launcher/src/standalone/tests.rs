@@ -5,15 +5,29 @@ use std::path::Path;
 use settings::{Configs, services_json::ClusterConfig};
 
 use super::{
-    environment::Variables,
+    environment::Properties,
+    kafka_only::Treatment,
+    kafka_only::UNKNOWN,
     run::{OwnPorts, cluster_config},
     variables::StandaloneConfig,
 };
 
 /// Translates `NAME=VALUE` pairs that are separated by white space.
 fn translate(text: &str) -> Result<StandaloneConfig, String> {
+    StandaloneConfig::new(Properties::new(None, parse(text)))
+}
+
+fn with_file(file: &str, variables: &str) -> Result<StandaloneConfig, String> {
+    StandaloneConfig::new(Properties::new(Some(("FILE".into(), parse(file))), parse(variables)))
+}
+
+fn parse(text: &str) -> Configs {
     let pairs = text.split_whitespace().map(|pair| pair.split_once('=').unwrap());
-    StandaloneConfig::new(Variables::new(pairs.map(|(name, value)| (name.to_owned(), value.to_owned()))))
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+fn ignored(config: &StandaloneConfig) -> Vec<&str> {
+    config.ignored.values().flatten().map(String::as_str).collect()
 }
 
 fn cluster(text: &str) -> Result<ClusterConfig, String> {
@@ -49,7 +63,7 @@ fn a_combined_kafka_node_is_translated_completely() {
         KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_INTER_BROKER_LISTENER_NAME=BROKER";
     let expected = ["0.0.0.0:9092 as HOST://localhost:32768", "kafka:9093 as BROKER://kafka:9093"];
     assert_eq!(listeners(text), expected);
-    assert_eq!(translate(text).unwrap().ignored, [""; 0]);
+    assert_eq!(ignored(&translate(text).unwrap()), [""; 0]);
     let config = cluster(text).unwrap();
     assert_eq!(config.cluster_id.0, "4L6g3nShT-eMCtK--X86sw");
     assert_eq!((config.brokers[0].id.0, config.brokers[0].rack.as_deref()), (7, Some("a")));
@@ -100,7 +114,7 @@ fn variables_become_settings_or_are_reported() {
         pairs(&config.stored_settings),
         ["log.cleanup.policy=compact,delete", "min.insync.replicas=1"]
     );
-    assert_eq!(config.ignored, ["KAFKA_HEAP_OPTS"]);
+    assert_eq!(ignored(&config), ["KAFKA_HEAP_OPTS"]);
     let one_item = translate("KAFKA_LOG_CLEANUP_POLICY=compact").unwrap();
     assert_eq!(pairs(&one_item.stored_settings), ["log.cleanup.policy=compact"]);
     let both = translate("KAFKA_LOG_RETENTION_HOURS=1 KAFKA_LOG_RETENTION_MS=5000").unwrap();
@@ -115,15 +129,81 @@ fn requests_for_security_are_refused() {
         "KAFKA_LISTENERS=A://:9092 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=a:sasl_ssl",
         "KAFKA_LISTENERS=A://:9092,SSL://:9093 KAFKA_CONTROLLER_LISTENER_NAMES=SSL",
         "KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SSL",
-        "KAFKA_SSL_KEYSTORE_PASSWORD=secret",
-        "KAFKA_LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG=secret",
         "KAFKA_AUTHORIZER_CLASS_NAME=StandardAuthorizer",
-        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=A:SSL",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SSL",
     ] {
         let error = translate(text).unwrap_err();
-        assert!(error.contains("dmq up --secure") && !error.contains("secret"), "{text}: {error}");
+        assert!(error.contains("dmq up --secure"), "{text}: {error}");
     }
     translate("KAFKA_SECURITY_INTER_BROKER_PROTOCOL=PLAINTEXT SSL_CERT_FILE=/ca.crt").unwrap();
+    // Kafka does not use these without a listener for them.
+    let unused =
+        translate("KAFKA_SSL_KEYSTORE_PASSWORD=secret KAFKA_LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG=secret");
+    assert!(!format!("{:?}", unused.unwrap()).contains("secret"));
+}
+
+#[test]
+fn variables_take_precedence_over_the_file() {
+    let file =
+        "num.partitions=2 log.retention.hours=1 listeners=A://:1 authorizer.class.name=x num.io.threads=8";
+    assert!(with_file(file, "").unwrap_err().starts_with("authorizer.class.name in FILE is `x`, but"));
+    let config = with_file(file, "KAFKA_NUM_PARTITIONS=3 KAFKA_AUTHORIZER_CLASS_NAME=").unwrap();
+    assert_eq!(pairs(&config.start_settings)[1..], ["log.retention.ms=3600000", "num.partitions=3"]);
+    assert_eq!((config.listeners[0].port, ignored(&config)), (1, vec!["num.io.threads in FILE"]));
+    let moved = with_file("listeners=A://:1", "KAFKA_ADVERTISED_LISTENERS=A://kafka:2").unwrap();
+    assert_eq!(moved.listeners[0].port, 2);
+}
+
+#[test]
+fn the_variables_of_kubernetes_services_are_harmless() {
+    for service in ["KAFKA", "KAFKA_SSL", "KAFKA_SECURITY_MANAGER", "KAFKA_CONTROLLER", "KAFKA_AUTHORIZER"] {
+        let endings = ["SERVICE_HOST", "SERVICE_PORT", "SERVICE_PORT_SASL_SSL", "PORT", "PORT_9092_TCP_ADDR"];
+        let config = translate(&endings.map(|it| format!("{service}_{it}=tcp://10.0.0.1:9092")).join(" "));
+        assert_eq!(StandaloneConfig { ignored: [].into(), ..config.unwrap() }, translate("").unwrap());
+    }
+}
+
+#[test]
+fn each_setting_of_kafka_is_known_and_accepts_its_default() {
+    let Treatment::Ignored { why: unknown } = UNKNOWN else { unreachable!() };
+    let all = include_str!("../../testdata/kafka-defaults.txt").lines().filter(|it| !it.starts_with('#'));
+    assert!(all.clone().count() > 350);
+    for line in all {
+        let (name, default) = line.split_once('=').unwrap();
+        with_file(line, "").unwrap_or_else(|error| panic!("{error}"));
+        // An empty value is not reported, so use another one.
+        let other = with_file(&format!("{name}={default}1"), "");
+        assert!(!other.is_ok_and(|config| config.ignored.contains_key(unknown)), "{name}");
+    }
+}
+
+#[test]
+fn values_that_kafka_accepts_work_or_are_refused_by_name() {
+    for text in [
+        "KAFKA_QUEUED_MAX_REQUEST_BYTES=-1",
+        "KAFKA_CONNECTIONS_MAX_IDLE_MS=-1",
+        "KAFKA_GROUP_MIN_SESSION_TIMEOUT_MS=0",
+        "KAFKA_GROUP_CONSUMER_MIGRATION_POLICY=DISABLED",
+        "KAFKA_LOG_ROLL_JITTER_HOURS=1",
+        "KAFKA_LOG_CLEANUP_POLICY=",
+        "KAFKA_CFG_NUM_PARTITIONS=2",
+    ] {
+        let config = translate(text).unwrap();
+        assert_eq!(config.start_settings.len() + config.stored_settings.len(), 2, "{text}");
+    }
+    for text in [
+        "KAFKA_DELETE_TOPIC_ENABLE=false",
+        "KAFKA_LOG_CLEANER_ENABLE=false",
+        "KAFKA_CREATE_TOPIC_POLICY_CLASS_NAME=a.Policy",
+        "KAFKA_GROUP_COORDINATOR_REBALANCE_PROTOCOLS=classic",
+        "KAFKA_LISTENER_NAME_A__B_MAX_CONNECTIONS=1",
+        "KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true",
+        "KAFKA_MAX_CONNECTIONS=0",
+        "STORAGE_FORMAT_ARGS=--add-scram=secret",
+    ] {
+        let (error, (name, _)) = (translate(text).unwrap_err(), text.split_once('=').unwrap());
+        assert!(error.starts_with(name) && !error.contains("secret"), "{error}");
+    }
 }
 
 #[test]

@@ -1,4 +1,7 @@
-//! Translates the environment variables of Kafka's images.
+//! Translates the settings of Kafka's images. Each one works, or is refused by name, or is ignored
+//! for one of the reasons in `kafka_only`.
+
+use std::collections::BTreeMap;
 
 use common::{BrokerId, ClusterId, Endpoint, endpoint::is_loopback};
 use settings::{
@@ -8,27 +11,24 @@ use settings::{
 };
 
 use super::{
-    environment::{NO_SECURITY, Variables},
+    environment::Properties,
+    kafka_only::{Treatment, treatment},
     listeners,
 };
-
-const PREFIX: &str = "KAFKA_";
 
 const ONE_NODE: &str =
     "the standalone broker cannot join other nodes; use `dmq up` for tests that need several brokers";
 
-/// A variable asks for security if its name contains one of these words.
-const SECURITY_WORDS: [&str; 5] = ["SSL", "SASL", "JAAS", "AUTHORIZER", "SECURITY"];
-
-/// Kafka's settings in larger units, in the order of their precedence: variable, setting, and
-/// milliseconds per unit.
-const LARGER_UNITS: [(&str, &str, i64); 3] = [
-    ("KAFKA_LOG_RETENTION_MINUTES", "log.retention.ms", 60_000),
-    ("KAFKA_LOG_RETENTION_HOURS", "log.retention.ms", 3_600_000),
-    ("KAFKA_LOG_ROLL_HOURS", "log.roll.ms", 3_600_000),
+/// Kafka's settings in larger units, in the order of their precedence: name, name in milliseconds,
+/// and milliseconds per unit.
+const LARGER_UNITS: [(&str, &str, i64); 4] = [
+    ("log.retention.minutes", "log.retention.ms", 60_000),
+    ("log.retention.hours", "log.retention.ms", 3_600_000),
+    ("log.roll.hours", "log.roll.ms", 3_600_000),
+    ("log.roll.jitter.hours", "log.roll.jitter.ms", 3_600_000),
 ];
 
-/// The broker that the variables describe.
+/// The broker that the file and the variables describe.
 #[derive(Debug, PartialEq, Eq)]
 pub struct StandaloneConfig {
     pub(super) cluster_id: ClusterId,
@@ -42,27 +42,25 @@ pub struct StandaloneConfig {
     pub(super) start_settings: Configs,
     /// Settings that the metadata node stores.
     pub(super) stored_settings: Configs,
-    /// The names of the `KAFKA_*` variables without an equivalent.
-    pub(super) ignored: Vec<String>,
+    /// The origins of the ignored settings, by the reason.
+    pub(super) ignored: BTreeMap<&'static str, Vec<String>>,
 }
 
 impl StandaloneConfig {
-    /// Translates the variables. The error names the first one that is invalid or is refused.
-    pub(super) fn new(mut variables: Variables) -> Result<Self, String> {
-        let broker_id = broker_id(&mut variables)?;
-        check_single_node(&mut variables, broker_id)?;
-        let listeners = listeners::translate(&mut variables)?;
-        check_no_security(&mut variables)?;
-        let cluster_id = variables.take("KAFKA_CLUSTER_ID").or_else(|| variables.take("CLUSTER_ID"));
-        let mut log_dirs = variables.take_list("KAFKA_LOG_DIRS");
-        if let (true, Some(directory)) = (log_dirs.is_empty(), variables.take("KAFKA_LOG_DIR")) {
-            log_dirs.push(directory);
-        }
-        let rack = variables.take("KAFKA_BROKER_RACK");
+    /// Translates the settings. The error names the first one that is invalid or is refused.
+    pub(super) fn new(mut properties: Properties) -> Result<Self, String> {
+        let broker_id = broker_id(&mut properties)?;
+        check_single_node(&mut properties, broker_id)?;
+        let listeners = listeners::translate(&mut properties)?;
+        let cluster_id = properties.take("cluster.id");
+        let cluster_id = properties.variable("CLUSTER_ID").map(str::to_owned).or(cluster_id);
+        let [log_dirs, log_dir] = ["log.dirs", "log.dir"].map(|name| properties.take_list(name));
+        let log_dirs = if log_dirs.is_empty() { log_dir } else { log_dirs };
+        let rack = properties.take("broker.rack");
         // `DMQ_SET` separates settings by commas, so it cannot contain a list. A list with one item
         // is stored as well, because it must replace the stored list of an earlier start.
         let (stored_settings, start_settings) =
-            settings(&mut variables)?.into_iter().partition(|(name, value)| {
+            settings(&mut properties)?.into_iter().partition(|(name, value)| {
                 let is_stored = broker_config::setting(name).is_some_and(|it| match it.update_mode {
                     UpdateMode::ClusterWide => true,
                     UpdateMode::PerBroker => {
@@ -80,81 +78,106 @@ impl StandaloneConfig {
             log_dirs,
             start_settings,
             stored_settings,
-            ignored: variables.0.into_keys().filter(|name| name.starts_with(PREFIX)).collect(),
+            ignored: check_remaining(&properties)?,
         })
     }
 }
 
-fn broker_id(variables: &mut Variables) -> Result<BrokerId, String> {
-    let given = ["KAFKA_NODE_ID", "KAFKA_BROKER_ID"].map(|name| Some((name, variables.take(name)?)));
-    let Some((name, text)) = given.into_iter().flatten().next() else { return Ok(BrokerId(1)) };
+fn broker_id(properties: &mut Properties) -> Result<BrokerId, String> {
+    let given = ["node.id", "broker.id"].map(|name| Some((name, properties.take(name)?)));
+    // In Kafka, -1 leaves `broker.id` unset.
+    let mut given =
+        given.into_iter().flatten().filter(|(name, text)| (*name, &**text) != ("broker.id", "-1"));
+    let Some((name, text)) = given.next() else { return Ok(BrokerId(1)) };
     let id = text.parse().ok().filter(|id| *id >= 0).map(BrokerId);
-    id.ok_or_else(|| format!("{name} is `{text}`; it must be a whole number from 0 to {}", i32::MAX))
+    let origin = properties.origin(name);
+    id.ok_or_else(|| format!("{origin} is `{text}`; it must be a whole number from 0 to {}", i32::MAX))
 }
 
 /// Refuses a node of a larger cluster. Otherwise, each container would be a cluster of its own.
-fn check_single_node(variables: &mut Variables, id: BrokerId) -> Result<(), String> {
-    let refuse =
-        |name: &str, items: &[String]| Err(format!("{name} is `{}`, but {ONE_NODE}", items.join(",")));
-    let roles = variables.take_list("KAFKA_PROCESS_ROLES");
-    if !roles.is_empty() && !["broker", "controller"].iter().all(|role| roles.iter().any(|it| it == role)) {
-        return refuse("KAFKA_PROCESS_ROLES", &roles);
-    }
-    let voters = variables.take_list("KAFKA_CONTROLLER_QUORUM_VOTERS");
-    if voters.iter().any(|voter| !voter.starts_with(&format!("{id}@"))) {
-        return refuse("KAFKA_CONTROLLER_QUORUM_VOTERS", &voters);
-    }
-    let controllers = variables.take_list("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS");
-    if controllers.len() > 1 {
-        return refuse("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", &controllers);
-    }
-    // Testcontainers for Python expects a ZooKeeper of its own in the same container.
-    let zookeepers = variables.take_list("KAFKA_ZOOKEEPER_CONNECT");
-    if !zookeepers.iter().all(|it| Endpoint::parse(it).is_some_and(|it| is_loopback(it.host()))) {
-        let names = zookeepers.join(",");
+fn check_single_node(properties: &mut Properties, id: BrokerId) -> Result<(), String> {
+    if let Some(arguments) = properties.variable("STORAGE_FORMAT_ARGS").filter(|it| *it != "--standalone") {
         return Err(format!(
-            "KAFKA_ZOOKEEPER_CONNECT is `{names}`, but {ONE_NODE}. For one broker, remove it"
+            "STORAGE_FORMAT_ARGS starts with `{}`; only --standalone is supported",
+            first_word(arguments)
         ));
     }
-    Ok(())
+    let mut check = |name: &str, is_alone: &dyn Fn(&[String]) -> bool, advice: &str| {
+        let items = properties.take_list(name);
+        if items.is_empty() || is_alone(&items) {
+            return Ok(());
+        }
+        Err(format!("{} is `{}`, but {ONE_NODE}{advice}", properties.origin(name), items.join(",")))
+    };
+    let has_both =
+        |roles: &[String]| ["broker", "controller"].iter().all(|role| roles.iter().any(|it| it == role));
+    check("process.roles", &has_both, "")?;
+    check(
+        "controller.quorum.voters",
+        &|voters| voters.iter().all(|it| it.starts_with(&format!("{id}@"))),
+        "",
+    )?;
+    check("controller.quorum.bootstrap.servers", &|controllers| controllers.len() == 1, "")?;
+    // Testcontainers for Python and Node.js expect a ZooKeeper of their own in the same container.
+    let is_local = |address: &String| Endpoint::parse(address).is_some_and(|it| is_loopback(it.host()));
+    check("zookeeper.connect", &|servers| servers.iter().all(is_local), ". For one broker, remove it")
 }
 
-/// Refuses the remaining variables that ask for security. Their values can be secret.
-fn check_no_security(variables: &mut Variables) -> Result<(), String> {
-    const PROTOCOL: &str = "KAFKA_SECURITY_INTER_BROKER_PROTOCOL";
-    if let Some(protocol) = variables.take(PROTOCOL).filter(|it| !it.eq_ignore_ascii_case("PLAINTEXT")) {
-        return Err(format!("{PROTOCOL} is {protocol}, but {NO_SECURITY}"));
-    }
-    let asks =
-        |name: &&String| name.starts_with(PREFIX) && name.split('_').any(|it| SECURITY_WORDS.contains(&it));
-    match variables.0.keys().find(asks) {
-        Some(name) => Err(format!("{name} is set, but {NO_SECURITY}")),
-        None => Ok(()),
-    }
+/// Returns an option without its value, which can be a password.
+fn first_word(arguments: &str) -> &str {
+    arguments.split([' ', '=']).next().unwrap_or_default()
 }
 
-/// Takes the variables of all broker settings: `KAFKA_NUM_PARTITIONS` for `num.partitions`.
-fn settings(variables: &mut Variables) -> Result<Configs, String> {
+/// Refuses the settings without an equivalent that could change a result. Returns the others.
+fn check_remaining(properties: &Properties) -> Result<BTreeMap<&'static str, Vec<String>>, String> {
+    let mut ignored: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (name, value) in properties.values.iter().filter(|(_, value)| !value.is_empty()) {
+        let origin = properties.origin(name);
+        match treatment(name) {
+            Treatment::Ignored { why } => ignored.entry(why).or_default().push(origin),
+            Treatment::Fixed { values, why } => {
+                if !values.iter().any(|it| it.eq_ignore_ascii_case(&value.replace(' ', ""))) {
+                    return Err(format!("{origin} is `{value}`, but {why}"));
+                }
+            }
+        }
+    }
+    Ok(ignored)
+}
+
+/// Takes all broker settings.
+fn settings(properties: &mut Properties) -> Result<Configs, String> {
     let mut settings = Configs::new();
-    for name in broker_config::settings().iter().map(|it| it.setting.name) {
-        let variable = format!("{PREFIX}{}", name.to_ascii_uppercase().replace('.', "_"));
-        let Some(value) = variables.take(&variable) else { continue };
-        // Kafka ignores the case of these words, and Python writes `True`.
-        let is_boolean = ["true", "false"].iter().any(|word| value.eq_ignore_ascii_case(word));
-        let value = if is_boolean { value.to_ascii_lowercase() } else { value };
-        broker_config::validate_one(name, &value).map_err(|error| format!("{variable}: {error}"))?;
+    let check = |name: &str, value: &str, origin: String| {
+        broker_config::validate_one(name, value).map(drop).map_err(|error| format!("{origin}: {error}"))
+    };
+    for setting in broker_config::settings().iter().map(|it| it.setting) {
+        let name = setting.name;
+        // An empty `log.cleanup.policy` keeps all records.
+        let is_set = |value: &String| !value.is_empty() || name == "log.cleanup.policy";
+        let Some(value) = properties.values.remove(name).filter(is_set) else { continue };
+        // Kafka ignores the case of some words, and Python writes `True`.
+        let words: &[&str] = match setting.kind {
+            ValueKind::Boolean => &["true", "false"],
+            ValueKind::OneOf(words) => words,
+            _ => &[],
+        };
+        let word = words.iter().find(|word| word.eq_ignore_ascii_case(&value));
+        let value = word.map_or(value, |word| (*word).to_owned());
+        check(name, &value, properties.origin(name))?;
         settings.insert(name.to_owned(), value);
     }
-    for (variable, name, unit_ms) in LARGER_UNITS {
-        let Some(text) = variables.take(variable) else { continue };
+    for (larger, name, unit_ms) in LARGER_UNITS {
+        let Some(text) = properties.take(larger) else { continue };
+        let origin = properties.origin(larger);
         let number: i64 =
-            text.parse().map_err(|_| format!("{variable} is `{text}`; it must be a whole number"))?;
+            text.parse().map_err(|_| format!("{origin} is `{text}`; it must be a whole number"))?;
         // -1 means no limit.
         let value = number.saturating_mul(unit_ms).max(-1).to_string();
-        broker_config::validate_one(name, &value).map_err(|error| format!("{variable}: {error}"))?;
+        check(name, &value, origin)?;
         settings.entry(name.to_owned()).or_insert(value);
     }
-    // As in Kafka's image: a test does not wait for further members of its group.
+    // A test does not wait for further members of its group.
     settings.entry("group.initial.rebalance.delay.ms".to_owned()).or_insert_with(|| "0".to_owned());
     Ok(settings)
 }
