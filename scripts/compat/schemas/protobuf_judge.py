@@ -8,6 +8,7 @@ import collections
 import json
 import pathlib
 import random
+import re
 import subprocess
 import sys
 import tempfile
@@ -72,43 +73,51 @@ def protoc(texts):
     return {index: by_name[f"{index}.proto"] for index in texts}, pool
 
 
-def comparable(data, pool):
-    """Reads a descriptor with its custom options, and removes what two equal files may differ in."""
-    try:
-        kind = message_factory.GetMessageClass(pool.FindMessageTypeByName("google.protobuf.FileDescriptorProto"))
-    except KeyError:
-        kind = descriptor_pb2.FileDescriptorProto
-    file = kind.FromString(data)
+def comparable(data):
+    """Reads a descriptor without what its text omits, as Confluent's does: custom options, groups and orders."""
+    file = descriptor_pb2.FileDescriptorProto.FromString(data)
+    file.DiscardUnknownFields()
     file.ClearField("name")
-    pending = list(file.message_type)
+    pending = [file]
     while pending:
-        message = pending.pop()
-        pending += message.nested_type
-        for field in message.field:
-            if field.default_value and field.type in (field.TYPE_DOUBLE, field.TYPE_FLOAT):
-                field.default_value = repr(float(field.default_value))
-            elif field.default_value and field.type == field.TYPE_BYTES:
-                field.default_value = repr(field.default_value.encode().decode("unicode_escape"))
+        part = pending.pop()
+        for field, value in part.ListFields():
+            if field.name == "options" and not value.ListFields():
+                part.ClearField("options")
+            elif field.message_type and field.is_repeated:
+                if field.name in ("field", "extension"):
+                    value.sort(key=lambda it: (it.extendee, it.number))
+                pending += value
+        if isinstance(part, descriptor_pb2.FieldDescriptorProto):
+            if part.type == part.TYPE_GROUP:
+                part.type = part.TYPE_MESSAGE
+            elif part.default_value and part.type in (part.TYPE_DOUBLE, part.TYPE_FLOAT):
+                part.default_value = repr(float(part.default_value))
+            elif part.default_value and part.type == part.TYPE_BYTES:
+                part.default_value = repr(part.default_value.encode().decode("unicode_escape"))
     return file
 
 
-def check_descriptors(texts, descriptors, pool):
+def check_descriptors(texts, descriptors):
     printed = {}
     for index, text in texts.items():
         original = descriptors[index].SerializeToString()
         of_descriptor, of_text = ask(parse=encoded(original)), ask(parse=text)
         again = base64.b64decode(ask(parse=of_descriptor["stored"])["serialized"])
-        assert comparable(again, pool) == comparable(original, pool), (text, of_descriptor["stored"])
+        assert comparable(again) == comparable(original), (text, of_descriptor["stored"])
         # The indexes of the text differ exactly if the entries must be explicit, which protoc refuses.
         is_explicit = "map_entry" in of_descriptor["stored"]
         assert (of_text["normal"] != of_descriptor["normal"]) == is_explicit, (text, of_descriptor["stored"])
         counts["files with explicit entries" if is_explicit else "files compiled again"] += 1
         if not is_explicit:
             printed[index] = of_descriptor["stored"]
+        # A text keeps everything, but its groups move behind the messages, and an escape is a character.
+        if not re.search(r"group |\\[23]", text):
+            assert ask(parse=of_text["stored"])["normal"] == of_text["normal"], (text, of_text["stored"])
+            counts["texts printed again"] += 1
     for index, again in protoc(printed)[0].items():
-        assert comparable(again.SerializeToString(), pool) == comparable(
-            descriptors[index].SerializeToString(), pool
-        ), (texts[index], printed[index])
+        original = descriptors[index].SerializeToString()
+        assert comparable(again.SerializeToString()) == comparable(original), (texts[index], printed[index])
 
 
 def check_records(rng, text, kind):
@@ -175,7 +184,7 @@ def check_changes(rng, generated, texts):
 def main(count):
     rng = random.Random(1)
     texts = dict(enumerate(files.HAND_WRITTEN))
-    check_descriptors(texts, *protoc(texts))
+    check_descriptors(texts, protoc(texts)[0])
     # With `skip.known.types=false`, a client registers its own copies of the built-in files.
     for module in [descriptor_pb2, struct_pb2]:
         ask(parse=encoded(module.DESCRIPTOR.serialized_pb))
@@ -183,7 +192,7 @@ def main(count):
         generated = {index: files.random_file(rng) for index in range(start, min(start + 500, count))}
         texts = {index: files.text(file, f"p{index}") for index, file in generated.items()}
         descriptors, pool = protoc(texts)
-        check_descriptors(texts, descriptors, pool)
+        check_descriptors(texts, descriptors)
         for index, text in texts.items():
             check_records(rng, text, message_factory.GetMessageClass(pool.FindMessageTypeByName(f"p{index}.A")))
         check_changes(rng, generated, texts)

@@ -88,8 +88,10 @@ impl Registry {
         }
         if is_permanent {
             let ids: BTreeSet<_> = versions.values().map(|version| id_in(subject, version.id)).collect_tree();
-            let unused = ids.into_iter().filter(|id| self.uses.get(id).all(is_affected));
-            records.extend(unused.map(|id| Record::Schema(id, None)));
+            let unused: Vec<_> = ids.into_iter().filter(|id| self.uses.get(id).all(is_affected)).collect();
+            // A new owner deletes the schemas without a version, so their GUIDs come first.
+            records.splice(..0, self.retire_guids_of(unused.iter()));
+            records.extend(unused.into_iter().map(|id| Record::Schema(id, None)));
         }
         Ok(records)
     }

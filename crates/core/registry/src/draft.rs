@@ -6,13 +6,11 @@ use common::{
     CollectTree, SchemaGuid, SchemaId,
     schemas::{SCHEMA_BYTES_MAX, SchemaFormat, SchemaReference},
 };
-use md5::Md5;
 use sha2::{Digest as _, Sha256};
-use uuid::Uuid;
 
 use crate::{
     Attachment, Attachments, ContextName, JsonText, References, RegistryError, SchemaRequest, SchemaText,
-    StoredSchema, Subject,
+    StoredSchema, Subject, guids::confluent_guid,
 };
 
 /// A schema that a request registers, looks up or tests.
@@ -25,6 +23,8 @@ pub struct SchemaDraft {
     pub(crate) context: ContextName,
     /// The text as the registry prints it.
     pub(crate) text: SchemaText,
+    /// The text that Confluent's registry prints, if it differs. The GUID is derived from it.
+    pub hashed_text: Option<SchemaText>,
     pub(crate) fingerprints: Vec<String>,
     /// `None` inherits that of the latest version.
     pub(crate) metadata: Option<Attachment>,
@@ -55,6 +55,7 @@ impl SchemaDraft {
             received,
             references,
             context: context.clone(),
+            hashed_text: None,
             fingerprints: Vec::new(),
             metadata: attachment("metadata", &request.metadata)?,
             rule_set: attachment("ruleSet", &request.rule_set)?,
@@ -124,41 +125,38 @@ impl SchemaDraft {
         }
     }
 
+    /// Returns the text as the registry prints it.
+    pub fn text(&self) -> &SchemaText {
+        &self.text
+    }
+
     /// Returns the schema to store for a registration.
     pub fn to_stored(&self, attachments: Attachments) -> StoredSchema {
         self.store(&self.text, attachments, None)
     }
 
+    /// Whether the request has a Protobuf descriptor, which is base64, in place of a text.
+    fn is_descriptor(&self) -> bool {
+        let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"\"+/=\\".contains(byte);
+        self.format == SchemaFormat::Protobuf && self.received.json.iter().all(is_base64)
+    }
+
     /// Returns the schema to store for an import, which keeps its text and its GUID.
     pub fn to_imported(&self) -> StoredSchema {
-        // Protobuf text is never changed, and a descriptor must become text.
-        let text = if self.format == SchemaFormat::Protobuf { &self.text } else { &self.received };
+        let text = if self.is_descriptor() { &self.text } else { &self.received };
         self.store(text, self.own_attachments(), self.guid)
     }
 
     fn store(&self, text: &SchemaText, attachments: Attachments, guid: Option<SchemaGuid>) -> StoredSchema {
+        let hashed = self.hashed_text.as_ref().unwrap_or(&self.text);
         StoredSchema {
-            guid: guid.unwrap_or_else(|| self.new_guid(text, &attachments)),
+            guid: guid.unwrap_or_else(|| confluent_guid(hashed, &self.references.direct, &attachments)),
             format: self.format,
             text: text.clone(),
             references: self.references.direct.clone(),
             attachments,
             fingerprints: self.fingerprints.clone(),
         }
-    }
-
-    fn new_guid(&self, text: &SchemaText, attachments: &Attachments) -> SchemaGuid {
-        let mut hash = Md5::new();
-        hash.update(text.unescape());
-        for reference in &self.references.direct {
-            hash.update(&reference.name);
-            // With the qualifier, because the same name can have another schema in each context.
-            hash.update(self.subject_of(reference).map(String::from).unwrap_or_default());
-            hash.update(reference.version.to_be_bytes());
-        }
-        hash.update(&attachments.metadata.json);
-        hash.update(&attachments.rule_set.json);
-        SchemaGuid(Uuid::from_bytes(hash.finalize().into()))
     }
 }
 

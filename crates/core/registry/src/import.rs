@@ -8,9 +8,9 @@ use std::{
 use common::{CollectTree, SchemaId};
 
 use crate::{
-    ContextName, Decided, ImportProblem, ImportReport, ImportRequest, ImportedSettings, Record, References,
-    Registry, SchemaDraft, SchemaRequest, SchemaVersion, Scope, StoredSchema, Subject, SubjectVersion,
-    Version, references::version_of, register::VERSIONS_MAX, registry::id_in,
+    ContextId, ContextName, Decided, ImportProblem, ImportReport, ImportRequest, ImportedSettings, Record,
+    References, Registry, SchemaDraft, SchemaRequest, SchemaVersion, Scope, StoredSchema, Subject,
+    SubjectVersion, Version, guids::Guids, references::version_of, register::VERSIONS_MAX, registry::id_in,
 };
 
 /// The longest name of a user that an import keeps, in bytes.
@@ -22,6 +22,8 @@ pub struct PreparedImport {
     /// The parts of the registry that the import uses, and the versions that were added so far.
     known: Registry,
     versions: Vec<(SubjectVersion, Version, Arc<StoredSchema>)>,
+    /// The ids for which the other registry has no GUID.
+    without_guid: BTreeSet<ContextId>,
     report: ImportReport,
 }
 
@@ -44,6 +46,7 @@ impl PreparedImport {
             Version { id: version.id, deleted: version.deleted, time: version.ts.unwrap_or(time), user };
         self.known.apply(Record::Schema(id_in(&key.subject, state.id), Some(Arc::clone(&schema))));
         self.known.apply(Record::Version(key.clone(), Some(state.clone())));
+        self.without_guid.extend(version.schema.guid.is_none().then(|| id_in(&key.subject, state.id)));
         self.versions.push((key, state, schema));
     }
 
@@ -104,7 +107,7 @@ impl Registry {
     /// # Errors
     /// Returns an error if the registry would be too large.
     pub fn import(&self, request: &ImportRequest, prepared: PreparedImport) -> Decided<ImportReport> {
-        let PreparedImport { versions, mut report, .. } = prepared;
+        let PreparedImport { versions, without_guid, mut report, .. } = prepared;
         let mut next_ids: BTreeMap<ContextName, u32> = BTreeMap::new();
         let mut raise = |context: &ContextName, id: u32| {
             let next = next_ids.entry(context.clone()).or_default();
@@ -113,9 +116,15 @@ impl Registry {
         request.next_ids.iter().for_each(|(context, id)| raise(context, id.0.max(1).unsigned_abs()));
         let mut added = Self::default();
         let mut changes = Vec::new();
-        for (key, state, schema) in versions {
+        for (key, state, mut schema) in versions {
             let id = state.id;
-            let conflict = self.conflict(&key, id, &schema).or_else(|| added.conflict(&key, id, &schema));
+            let guids = Guids(&[self, &added]);
+            let is_new = guids.0.iter().all(|it| !it.schemas.contains_key(&id_in(&key.subject, id)));
+            if is_new && without_guid.contains(&id_in(&key.subject, id)) {
+                schema = guids.settle(key.subject.context(), schema);
+            }
+            let of_guid = || guids.conflict(key.subject.context(), &schema).filter(|_| is_new);
+            let conflict = guids.0.iter().find_map(|it| it.conflict(&key, id, &schema)).or_else(of_guid);
             let known = added.state_of(&key).or_else(|| self.state_of(&key)).cloned();
             let is_full =
                 known.is_none() && self.count(&key.subject) + added.count(&key.subject) >= VERSIONS_MAX;
@@ -135,9 +144,7 @@ impl Registry {
             } else {
                 report.added += 1;
                 raise(key.subject.context(), id.0.unsigned_abs() + 1);
-                let id = id_in(&key.subject, id);
-                let is_new = !self.schemas.contains_key(&id) && !added.schemas.contains_key(&id);
-                let schema = is_new.then_some(Record::Schema(id, Some(schema)));
+                let schema = is_new.then(|| Record::Schema(id_in(&key.subject, id), Some(schema)));
                 for record in schema.into_iter().chain([Record::Version(key, Some(state))]) {
                     added.apply(record.clone());
                     changes.push(record);
@@ -145,6 +152,7 @@ impl Registry {
             }
         }
         let mut records: Vec<_> = next_ids.iter().flat_map(|(it, id)| self.raise_next_id(it, *id)).collect();
+        records.extend(self.retire_guids(request.retired_guids.iter().map(|(guid, hash)| (*guid, *hash))));
         records.append(&mut changes);
         for ImportedSettings { scope, config, mode } in &request.settings {
             if let Some(config) = config {
@@ -193,6 +201,7 @@ impl Registry {
             (context.clone(), SchemaId(i32::try_from(self.next_id(context)).unwrap_or(i32::MAX)))
         };
         let next_ids = self.next_ids.keys().map(next_id).collect_tree();
-        ImportRequest { versions, settings: settings.collect(), next_ids, dry_run: false }
+        let retired_guids = self.retired_guids.clone();
+        ImportRequest { versions, settings: settings.collect(), next_ids, retired_guids, dry_run: false }
     }
 }

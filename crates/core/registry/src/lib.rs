@@ -12,8 +12,10 @@
 //! A decision only returns records. [`Registry::apply`] changes the state, both after a decision
 //! and in a replay. The records of a decision are ordered so that each prefix is a valid state.
 
+mod attachment_checks;
 mod deletions;
 mod draft;
+mod guids;
 mod import;
 mod index;
 mod model;
@@ -31,11 +33,11 @@ mod tests;
 pub use draft::SchemaDraft;
 pub use import::PreparedImport;
 pub use model::{
-    CompatibilityResult, ConfigUpdate, ContextId, ContextName, IMPORT_SCHEMAS_BYTES_MAX, ImportProblem,
-    ImportReport, ImportRequest, ImportedSettings, JsonText, ModeSetting, ReferencedText, RegisteredSchema,
-    RegistryCode, RegistryConfig, RegistryError, RegistryMirror, SUBJECT_BYTES_MAX, SchemaDetails,
-    SchemaRequest, SchemaVersion, Scope, Subject, SubjectPrefix, SubjectVersion, VersionOfSchema,
-    VersionSelector,
+    CompatibilityResult, ConfigChange, ConfigUpdate, ContextId, ContextName, IMPORT_SCHEMAS_BYTES_MAX,
+    ImportProblem, ImportReport, ImportRequest, ImportedSettings, InputPlace, JsonText, ModeSetting,
+    ReferencedText, RegisteredSchema, RegistryCode, RegistryConfig, RegistryError, RegistryMirror,
+    SUBJECT_BYTES_MAX, SchemaDetails, SchemaRequest, SchemaVersion, Scope, Subject, SubjectPrefix,
+    SubjectVersion, VersionOfSchema, VersionSelector,
 };
 pub use reads::{Deleted, FoundSchema};
 pub use records::{DecodeError, Record, Version, decode, encode};

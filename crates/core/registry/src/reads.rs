@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use common::{CollectTree, SchemaId, schemas::SchemaKey};
 
 use crate::{
-    ContextId, ContextName, Referenced, ReferencedText, Registry, RegistryError, SchemaDetails, SchemaDraft,
-    Scope, StoredSchema, StoredVersion, Subject, SubjectPrefix, SubjectVersion, Version, VersionOfSchema,
-    VersionSelector, registry::id_in,
+    Attachments, ContextId, ContextName, Referenced, ReferencedText, Registry, RegistryError, SchemaDetails,
+    SchemaDraft, Scope, StoredSchema, StoredVersion, Subject, SubjectPrefix, SubjectVersion, Version,
+    VersionOfSchema, VersionSelector, registry::id_in,
 };
 
 /// Whether a list has soft-deleted entries.
@@ -165,18 +165,28 @@ impl Registry {
         forms: usize,
     ) -> Option<StoredVersion> {
         let attachments = [draft.own_attachments(), self.attachments_for(subject, draft)];
+        let number = draft.metadata.as_ref().and_then(|metadata| metadata.number());
         let distance = |schema: &StoredSchema| {
             let mut pairs = schema.fingerprints.iter().zip(&draft.fingerprints).take(forms);
             let has_text = |text| schema.has_text(text, &draft.references.direct);
             let form = pairs.position(|(stored, new)| stored == new);
-            // Equal fingerprints are the cheaper test, but an imported text may have none.
-            let may_be_equal =
-                form == Some(0) || schema.fingerprints.is_empty() || draft.fingerprints.is_empty();
-            let is_equal = may_be_equal && (has_text(&draft.received) || has_text(&draft.text));
+            // An imported text may have no fingerprints, and those of others depend on details that
+            // their printed text omits.
+            let is_equal = has_text(&draft.received) || has_text(&draft.text);
             let distance = if is_equal { 0 } else { form? + 1 };
-            (schema.format == draft.format && attachments.contains(&schema.attachments)).then_some(distance)
+            let Attachments { metadata, rule_set } = &schema.attachments;
+            let is_like = |it: &Attachments| it.metadata.is_like(metadata) && it.rule_set == *rule_set;
+            (schema.format == draft.format && attachments.iter().any(is_like))
+                .then_some((distance, metadata.number() != number))
         };
-        let matches = versions.filter_map(|version| Some((distance(&version.schema)?, version)));
+        let has_number =
+            |version: &StoredVersion| match (number, version.schema.attachments.metadata.number()) {
+                (None, _) => true,
+                (Some(number), Some(stored)) => number == stored,
+                (Some(number), None) => number.parse() == Ok(version.number),
+            };
+        let matches =
+            versions.filter(has_number).filter_map(|version| Some((distance(&version.schema)?, version)));
         matches.min_by_key(|(distance, _)| *distance).map(|(_, version)| version)
     }
 
@@ -243,12 +253,12 @@ impl Registry {
         let (first, schema) = found.ok_or_else(|| RegistryError::id_not_found(key))?;
         let uses = || ids.iter().flat_map(|id| self.uses.get(id));
         let version = |used: &SubjectVersion| {
-            let Version { id, deleted, .. } = *self.state_of(used)?;
+            let Version { id, deleted, time, .. } = *self.state_of(used)?;
             let subject = used.subject.clone();
             let version = used.version;
             let is_shadowed = !subject.context().is_default()
                 && self.latest(&subject.in_context(ContextName::DEFAULT)).is_some();
-            Some(VersionOfSchema { subject, version, id, deleted, is_shadowed })
+            Some(VersionOfSchema { subject, version, id, deleted, ts: Some(time), is_shadowed })
         };
         Ok(FoundSchema {
             key: first.clone(),

@@ -27,6 +27,8 @@ pub enum Record {
     NextId(ContextName, u32),
     /// `schema/CONTEXT/ID`.
     Schema(ContextId, Option<Arc<StoredSchema>>),
+    /// `retired-guid/GUID`: the hash of a permanently deleted schema. It is never deleted.
+    RetiredGuid(SchemaGuid, SchemaGuid),
     /// `version/SUBJECT/N`.
     Version(SubjectVersion, Option<Version>),
     /// `config/SCOPE`.
@@ -83,6 +85,7 @@ pub fn encode(record: &Record) -> (Vec<u8>, Option<Vec<u8>>) {
         Record::Schema(ContextId { context, id }, schema) => {
             (format!("schema/{context}/{id}"), schema.as_deref().map(encode_schema))
         }
+        Record::RetiredGuid(guid, hash) => (format!("retired-guid/{guid}"), Some(to_json(hash))),
         Record::Version(SubjectVersion { subject, version }, state) => {
             (format!("version/{subject}/{version}"), state.as_ref().map(to_json))
         }
@@ -123,6 +126,7 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, DecodeError> {
             let key = ContextId { context: context.parse().ok()?, id: id.parse().ok()? };
             Some(Record::Schema(key, optional(value, decode_schema)?))
         },
+        "retired-guid" => |name, value| Some(Record::RetiredGuid(name.parse().ok()?, from_json(value?)?)),
         "version" => |name, value| {
             let (subject, version) = name.rsplit_once('/')?;
             let key = SubjectVersion { subject: subject.parse().ok()?, version: version.parse().ok()? };

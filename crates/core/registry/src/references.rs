@@ -182,7 +182,8 @@ impl Registry {
         self.state_of(key).is_some_and(|version| !version.deleted)
     }
 
-    /// Returns the ids of the live versions that reference a version directly.
+    /// Returns the ids of the versions that reference a version directly. Soft-deleted ones need
+    /// `deleted`.
     ///
     /// # Errors
     /// Returns an error if the version does not exist.
@@ -190,10 +191,12 @@ impl Registry {
         &self,
         subject: &Subject,
         selector: VersionSelector,
+        deleted: bool,
     ) -> Result<Vec<SchemaId>, RegistryError> {
         let version = self.version(subject, selector, true)?.number;
         let referrers = self.direct_referrers(&SubjectVersion { subject: subject.clone(), version });
-        let ids: BTreeSet<_> = referrers.filter(|(_, it)| self.is_live(it)).map(|(id, _)| id).collect_tree();
+        let ids: BTreeSet<_> =
+            referrers.filter(|(_, it)| deleted || self.is_live(it)).map(|(id, _)| id).collect_tree();
         Ok(ids.into_iter().collect())
     }
 

@@ -10,7 +10,7 @@ use common::{
 use crate::{
     Attachments, ContextId, ContextName, Decided, Deleted, Record, References, Registry, RegistryError,
     SchemaDraft, Scope, StoredSchema, StoredVersion, Subject, SubjectVersion, Version, VersionSelector,
-    registry::id_in,
+    guids::Guids, registry::id_in,
 };
 
 /// The most versions of a subject, including soft-deleted ones.
@@ -82,13 +82,15 @@ impl Registry {
         }
     }
 
-    /// Returns the live version that makes a registration unnecessary. A request with an id matches
-    /// only this id and its own version, so that an import keeps duplicates.
+    /// Returns the live version that makes a registration unnecessary. A request matches only its
+    /// id and version, so that an import keeps duplicates and a rollback adds a version.
     pub fn existing(&self, subject: &Subject, draft: &SchemaDraft) -> Option<StoredVersion> {
+        let number = match draft.version {
+            Some(-1) => Some(self.latest(subject)?.number),
+            other => other,
+        };
         let is_requested = |version: &StoredVersion| {
-            draft.id.is_none_or(|id| {
-                id == version.state.id && draft.version.is_none_or(|it| it == version.number)
-            })
+            draft.id.is_none_or(|id| id == version.state.id) && number.is_none_or(|it| it == version.number)
         };
         self.best_match(subject, draft, self.newest_first(subject, Deleted::Excluded).filter(is_requested), 1)
     }
@@ -145,7 +147,10 @@ impl Registry {
         let config = self.effective_config(&Scope::Subject(subject.clone()));
         let level = config.compatibility.unwrap_or_default();
         let policy = config.compatibility_policy;
-        let attachments = self.attachments_for(subject, draft);
+        let mut attachments = self.attachments_for(subject, draft);
+        if draft.version.is_some() || attachments.metadata.number().is_some() {
+            attachments.metadata = attachments.metadata.numbered(self.highest(subject).saturating_add(1));
+        }
         let only = match against {
             Some(VersionSelector::Number(number)) => {
                 let found = self.get(subject, number).filter(|version| !version.state.deleted);
@@ -222,13 +227,20 @@ impl Registry {
         let Some(checked) = checked.filter(|checked| checked.basis == basis) else {
             return Ok((Registration::Outdated, Vec::new()));
         };
-        let schema = checked.schema?;
+        let guids = Guids(&[self]);
+        let mut schema = checked.schema?;
+        let has_guid = basis.is_import && draft.guid.is_some();
+        if !has_guid && (basis.is_import || self.id_of(subject, &schema).is_none()) {
+            schema = guids.settle(subject.context(), schema);
+        }
         let key = SubjectVersion { subject: subject.clone(), version: self.number_for(subject, draft)? };
-        let id = match draft.id {
+        let id = match draft.id.or_else(|| self.id_of(subject, &schema)) {
             Some(id) => id,
-            None => self.id_for(subject, &schema)?,
+            None => self.new_id(subject.context())?,
         };
-        if let Some(reason) = self.conflict(&key, id, &schema) {
+        let is_new = !self.schemas.contains_key(&id_in(subject, id));
+        let of_guid = || guids.conflict(subject.context(), &schema).filter(|_| is_new);
+        if let Some(reason) = self.conflict(&key, id, &schema).or_else(of_guid) {
             return Err(RegistryError::not_permitted(format!("Cannot add the schema: {reason}")));
         }
         let stored = Arc::clone(self.schemas.get(&id_in(subject, id)).unwrap_or(&schema));
@@ -246,15 +258,19 @@ impl Registry {
         Ok((Registration::Added(added), records))
     }
 
+    /// Returns the highest number of a version, including soft-deleted ones, or 0.
+    fn highest(&self, subject: &Subject) -> i32 {
+        self.subjects.get(subject).and_then(|versions| versions.keys().next_back()).copied().unwrap_or(0)
+    }
+
     fn number_for(&self, subject: &Subject, draft: &SchemaDraft) -> Result<i32, RegistryError> {
-        let versions = self.subjects.get(subject);
-        if versions.is_some_and(|versions| versions.len() >= VERSIONS_MAX) {
+        if self.subjects.get(subject).is_some_and(|versions| versions.len() >= VERSIONS_MAX) {
             return Err(RegistryError::too_large(format!(
                 "Subject '{subject}' has the maximum of {VERSIONS_MAX} versions. Delete old ones permanently."
             )));
         }
-        let highest = versions.and_then(|versions| versions.keys().next_back()).copied().unwrap_or(0);
-        match (draft.version, highest.checked_add(1)) {
+        let highest = self.highest(subject);
+        match (draft.version.filter(|number| *number > 0), highest.checked_add(1)) {
             (Some(number), _) if draft.id.is_some() => Ok(number),
             (Some(number), Some(next)) if number != next => Err(RegistryError::invalid_schema(format_args!(
                 "the request has version {number}, but the next version of subject '{subject}' is {next}"
@@ -266,25 +282,25 @@ impl Registry {
         }
     }
 
-    /// Returns the id that the schema has in the context, or the next one. If an import has given
-    /// it several, that of a soft-deleted version of the subject comes first.
-    fn id_for(&self, subject: &Subject, schema: &StoredSchema) -> Result<SchemaId, RegistryError> {
-        let context = subject.context();
+    /// Returns the id of a soft-deleted version with this schema, or else the id that its GUID has
+    /// in the context. Another spelling in another subject keeps its own text and GUID.
+    fn id_of(&self, subject: &Subject, schema: &StoredSchema) -> Option<SchemaId> {
         let own = self.newest_first(subject, Deleted::Only).find(|it| it.schema.is_same(schema));
-        let fingerprint = (context.clone(), schema.fingerprints.first().cloned().unwrap_or_default());
-        let is_same =
-            |id: &SchemaId| self.schemas.get(&id_in(subject, *id)).is_some_and(|it| it.is_same(schema));
-        let known = own
-            .map(|it| it.state.id)
-            .or_else(|| self.by_fingerprint.get(&fingerprint).copied().find(is_same));
-        known.or_else(|| i32::try_from(self.next_id(context)).ok().map(SchemaId)).ok_or_else(|| {
+        let is_same = |key: &&ContextId| {
+            key.context == *subject.context() && self.schemas.get(key).is_some_and(|it| it.is_same(schema))
+        };
+        own.map(|it| it.state.id).or_else(|| self.by_guid.get(&schema.guid).find(is_same).map(|key| key.id))
+    }
+
+    fn new_id(&self, context: &ContextName) -> Result<SchemaId, RegistryError> {
+        i32::try_from(self.next_id(context)).map(SchemaId).map_err(|_| {
             let message =
                 format!("Context '{context}' has used all ids up to {}. Use another context.", i32::MAX);
             RegistryError::not_permitted(message)
         })
     }
 
-    /// Returns the reason why a version would change the meaning of its number, its id or its GUID.
+    /// Returns the reason why a version would change the meaning of its number or its id.
     pub(crate) fn conflict(
         &self,
         key: &SubjectVersion,
@@ -294,20 +310,8 @@ impl Registry {
         if let Some(other) = self.state_of(key).filter(|other| other.id != id) {
             return Some(format!("version {} already has id {}", key.version, other.id));
         }
-        if let Some(known) = self.schemas.get(&id_in(&key.subject, id)) {
-            return (!known.is_same(schema)).then(|| format!("id {id} already has another schema"));
-        }
-        // All ids of a GUID have the same schema.
-        let ContextId { context, id } = self.by_guid.get(&schema.guid).next()?;
-        let known = self.schemas.get(&ContextId { context: context.clone(), id: *id })?;
-        let reason =
-            || format!("GUID {} already has another schema, id {id} in context '{context}'", schema.guid);
-        // Outside of its own context, a reference to the same version needs a qualifier.
-        let is_same_elsewhere = (known.format, &known.text, &known.attachments)
-            == (schema.format, &schema.text, &schema.attachments)
-            && known.references.iter().map(|it| &it.name).eq(schema.references.iter().map(|it| &it.name))
-            && known.referenced_versions(context).eq(schema.referenced_versions(key.subject.context()));
-        (!known.is_same(schema) && !is_same_elsewhere).then(reason)
+        let known = self.schemas.get(&id_in(&key.subject, id))?;
+        (!known.is_same(schema)).then(|| format!("id {id} already has another schema"))
     }
 
     /// Returns the records that make sure that an id exists, and is never assigned again.

@@ -31,6 +31,8 @@ pub struct RegistryUsage {
     pub subjects: usize,
     pub versions: usize,
     pub schemas: usize,
+    /// The scopes whose own settings have `normalize`.
+    pub normalizing_scopes: usize,
     /// The estimated memory.
     pub bytes: usize,
 }
@@ -40,6 +42,8 @@ pub struct RegistryUsage {
 pub struct Registry {
     pub(crate) next_ids: BTreeMap<ContextName, u32>,
     pub(crate) schemas: BTreeMap<ContextId, Arc<StoredSchema>>,
+    /// The hashes of permanently deleted schemas. They have a limit of their own.
+    pub(crate) retired_guids: BTreeMap<SchemaGuid, SchemaGuid>,
     /// Each subject has at least one version.
     pub(crate) subjects: BTreeMap<Subject, BTreeMap<i32, Version>>,
     pub(crate) configs: BTreeMap<Scope, ConfigUpdate>,
@@ -50,8 +54,8 @@ pub struct Registry {
     /// The schemas that reference a version directly.
     pub(crate) referrers: Index<SubjectVersion, ContextId>,
     pub(crate) by_guid: Index<SchemaGuid, ContextId>,
-    pub(crate) by_fingerprint: Index<(ContextName, String), SchemaId>,
     versions: usize,
+    normalizing_scopes: usize,
     pub(crate) bytes: usize,
     /// The size up to which changes are accepted. A copy that is only read has none.
     pub(crate) bytes_max: Option<usize>,
@@ -84,12 +88,19 @@ impl Registry {
                 let old = self.set_schema(&key, schema);
                 Some(Record::Schema(key, old))
             }
+            Record::RetiredGuid(guid, hash) => {
+                self.retired_guids.insert(guid, hash).map(|hash| Record::RetiredGuid(guid, hash))
+            }
             Record::Version(key, version) => {
                 let old = self.set_version(&key, version);
                 Some(Record::Version(key, old))
             }
             Record::Config(scope, config) => {
+                let count =
+                    |it: &Option<ConfigUpdate>| it.iter().filter(|it| it.normalize == Some(true)).count();
+                self.normalizing_scopes += count(&config);
                 let old = replace(&mut self.configs, &scope, config);
+                self.normalizing_scopes -= count(&old);
                 Some(Record::Config(scope, old))
             }
             Record::Mode(scope, mode) => {
@@ -129,8 +140,9 @@ impl Registry {
 
     /// Returns the size.
     pub fn usage(&self) -> RegistryUsage {
-        let Self { subjects, schemas, versions, bytes, .. } = self;
-        RegistryUsage { subjects: subjects.len(), versions: *versions, schemas: schemas.len(), bytes: *bytes }
+        let Self { versions, normalizing_scopes, bytes, .. } = *self;
+        let (subjects, schemas) = (self.subjects.len(), self.schemas.len());
+        RegistryUsage { subjects, versions, schemas, normalizing_scopes, bytes }
     }
 
     /// Returns the lowest id that the context has never used.
@@ -188,9 +200,6 @@ impl Registry {
         for (schema, is_present) in [(&old, false), (&new, true)] {
             let Some(schema) = schema else { continue };
             self.by_guid.set(schema.guid, key.clone(), is_present);
-            if let Some(fingerprint) = schema.fingerprints.first() {
-                self.by_fingerprint.set((key.context.clone(), fingerprint.clone()), key.id, is_present);
-            }
             for referenced in schema.referenced_versions(&key.context) {
                 self.referrers.set(referenced, key.clone(), is_present);
             }
@@ -230,7 +239,11 @@ fn replace<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, key: &K, value: Option<V
 /// Estimates the memory that the value of a record takes in the state.
 fn size_of(record: &Record) -> usize {
     let of_scope = |scope: &Scope| ENTRY_BYTES / 4 + scope.to_string().len();
-    let of_attachment = |it: &Attachment| 2 * it.json.len() + PROPERTY_BYTES * it.properties.len();
+    let of_attachment = |it: &Attachment| {
+        2 * it.json.len()
+            + it.unnumbered.as_ref().map_or(0, String::len)
+            + PROPERTY_BYTES * it.properties.len()
+    };
     match record {
         Record::NextId(context, _) => ENTRY_BYTES / 4 + context.to_string().len(),
         Record::Schema(key, Some(schema)) => {
@@ -256,6 +269,7 @@ fn size_of(record: &Record) -> usize {
         | Record::Version(_, None)
         | Record::Config(_, None)
         | Record::Mode(_, None)
+        | Record::RetiredGuid(..)
         | Record::Mirror(_) => 0,
     }
 }

@@ -17,6 +17,10 @@ const ATTACHMENT_BYTES_MAX: usize = 256 << 10;
 /// their parser accepts only 128.
 const ATTACHMENT_DEPTH_MAX: usize = 32;
 
+/// The property in `metadata` that has the number of the version. Clients choose migration rules by
+/// it.
+const VERSION_PROPERTY: &str = "confluent:version";
+
 /// The text of a schema. Cheap to clone.
 ///
 /// It is kept as the JSON string of its record, because unescaping would take most of the time of a
@@ -52,6 +56,8 @@ pub struct Attachment {
     pub(crate) json: String,
     /// The members of `properties`, sorted.
     pub(crate) properties: Vec<(String, String)>,
+    /// `json` without the number of the version, if it has one.
+    pub(crate) unnumbered: Option<String>,
 }
 
 impl Attachment {
@@ -81,7 +87,31 @@ impl Attachment {
         let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let members = value.get("properties").and_then(Value::as_object).into_iter().flatten();
         let properties = members.map(|(key, value)| (key.clone(), text(value))).collect();
-        Self { json: value.to_string(), properties }
+        let json = value.to_string();
+        let members = value.get_mut("properties").and_then(Value::as_object_mut);
+        let number = members.and_then(|members| members.remove(VERSION_PROPERTY));
+        Self { json, properties, unnumbered: number.map(|_| Self::new(value).json) }
+    }
+
+    /// Returns the number of the version that this metadata names.
+    pub(crate) fn number(&self) -> Option<&str> {
+        self.property(VERSION_PROPERTY)
+    }
+
+    /// Returns this metadata for the version with `number`.
+    pub(crate) fn numbered(&self, number: i32) -> Self {
+        let mut tree = self.to_text().map(|it| it.to_value()).unwrap_or_default();
+        let mut metadata = tree.as_object_mut().map(std::mem::take).unwrap_or_default();
+        let properties = metadata.get_mut("properties").and_then(Value::as_object_mut);
+        let mut properties = properties.map(std::mem::take).unwrap_or_default();
+        properties.insert(VERSION_PROPERTY.to_owned(), number.to_string().into());
+        metadata.insert("properties".to_owned(), properties.into());
+        Self::new(metadata.into())
+    }
+
+    /// Whether both are equal apart from the numbers of their versions.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        self.unnumbered.as_ref().unwrap_or(&self.json) == other.unnumbered.as_ref().unwrap_or(&other.json)
     }
 
     pub(crate) fn to_text(&self) -> Option<JsonText> {

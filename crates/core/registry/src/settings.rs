@@ -2,7 +2,9 @@
 
 use common::schemas::{CompatibilityLevel, RegistryMode};
 
-use crate::{ConfigUpdate, Decided, Record, Registry, RegistryError, SUBJECT_BYTES_MAX, Scope};
+use crate::{
+    ConfigChange, ConfigUpdate, Decided, Record, Registry, RegistryError, SUBJECT_BYTES_MAX, Scope, Subject,
+};
 
 /// Returns a scope and those that contain it, the smallest first.
 fn with_parents(scope: &Scope) -> impl Iterator<Item = Scope> {
@@ -44,6 +46,14 @@ impl Registry {
         config
     }
 
+    /// Whether the settings normalize the schemas of all requests for a subject. An import keeps
+    /// its text, because records already have its indexes.
+    pub fn normalizes(&self, subject: &Subject) -> bool {
+        let scope = Scope::Subject(subject.clone());
+        self.effective_config(&scope).normalize == Some(true)
+            && self.effective_mode(&scope) != RegistryMode::Import
+    }
+
     pub(crate) fn effective_mode(&self, scope: &Scope) -> RegistryMode {
         with_parents(scope).find_map(|scope| self.modes.get(&scope).copied()).unwrap_or_default()
     }
@@ -68,16 +78,17 @@ impl Registry {
         self.configs.get(scope).cloned().ok_or_else(|| RegistryError::config_not_found(scope))
     }
 
-    /// Changes the settings that `update` has. An empty `compatibilityGroup` removes it.
+    /// Changes the settings that `change` names. An empty `compatibilityGroup` removes it.
     ///
     /// # Errors
     /// Returns an error if the scope is read-only, or the registry is full.
-    pub fn set_config(&self, scope: &Scope, update: ConfigUpdate) -> Decided<()> {
+    pub fn set_config(&self, scope: &Scope, change: ConfigChange) -> Decided<()> {
         self.check_writable(scope)?;
         let old = self.configs.get(scope);
         let group_bytes = |config: &ConfigUpdate| config.compatibility_group.as_ref().map_or(0, String::len);
-        let is_larger = old.is_none_or(|old| group_bytes(old) < group_bytes(&update));
-        let records = self.replace_config(scope, old.into_iter().fold(update, merge))?;
+        let is_larger = old.is_none_or(|old| group_bytes(old) < group_bytes(&change.update));
+        let kept = old.map(|old| change.keep(old)).unwrap_or_default();
+        let records = self.replace_config(scope, merge(change.update, &kept))?;
         if is_larger && !is_top_level(scope) {
             self.check_reserve()?;
         }
@@ -149,12 +160,19 @@ impl Registry {
         is_changed.then(|| Record::Mode(scope.clone(), mode)).into_iter().collect()
     }
 
-    /// Removes the mode of a scope, and returns it.
+    /// Removes the mode of a scope, and returns it. With `is_recursive`, the subjects of a context
+    /// lose theirs too, and the context needs none.
     ///
     /// # Errors
     /// Returns an error if the scope has none.
-    pub fn delete_mode(&self, scope: &Scope) -> Decided<RegistryMode> {
-        Ok((self.mode(scope, false)?, self.replace_mode(scope, None)))
+    pub fn delete_mode(&self, scope: &Scope, is_recursive: bool) -> Decided<RegistryMode> {
+        let old = self.mode(scope, is_recursive)?;
+        let mut records = self.replace_mode(scope, None);
+        if is_recursive && matches!(scope, Scope::Context(_)) {
+            let inside = self.modes.keys().filter(|it| it.parent().as_ref() == Some(scope));
+            records.extend(inside.map(|it| Record::Mode(it.clone(), None)));
+        }
+        Ok((old, records))
     }
 
     /// Returns the name of the mirror that fills the registry.

@@ -14,6 +14,9 @@ pub struct ReferencedSchema<'a> {
 pub enum TextForm {
     /// The text that the registry stores and returns.
     Stored,
+    /// The text that the registry stores if a request has `normalize=true`. Avro and Protobuf need
+    /// [`Schema::parse_normalized`](crate::Schema::parse_normalized).
+    Normalized,
     /// For Avro, the text with all references inlined. Otherwise as `Stored`.
     Resolved,
     /// For Protobuf, a `FileDescriptorProto` in base64. Otherwise as `Stored`.

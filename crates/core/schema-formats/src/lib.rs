@@ -18,6 +18,7 @@ pub use error::{InvalidPayload, InvalidSchema};
 pub use framing::{Framed, InvalidFraming, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 pub use json_schema::json_tree_bytes;
 pub use memory_limit::{json_tree_bytes_max, limit_json_trees, limit_pattern_caches};
+pub use protobuf::with_map_entries;
 pub use schema::{Schema, imports};
 pub use steps::Steps;
 

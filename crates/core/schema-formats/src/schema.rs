@@ -15,7 +15,7 @@ use crate::{
     avro::{self, AvroSchema},
     framing,
     json_schema::{self, JsonSchema},
-    protobuf::{self, ProtobufSchema},
+    protobuf::{self, Numbering, ProtobufSchema},
     steps::OutOfSteps,
 };
 
@@ -94,6 +94,28 @@ impl Schema {
         references: &[ReferencedSchema<'_>],
         bytes_max: usize,
     ) -> Result<Self, InvalidSchema> {
+        Self::build(format, text, references, Numbering::AsDeclared, bytes_max)
+    }
+
+    /// Like [`parse_within`](Self::parse_within), for a client that uses [`TextForm::Normalized`].
+    /// In that form, a Protobuf message can have other indexes and an Avro field can lose its
+    /// default, so the normal form can differ.
+    pub fn parse_normalized(
+        format: SchemaFormat,
+        text: &str,
+        references: &[ReferencedSchema<'_>],
+        bytes_max: usize,
+    ) -> Result<Self, InvalidSchema> {
+        Self::build(format, text, references, Numbering::Normalized, bytes_max)
+    }
+
+    fn build(
+        format: SchemaFormat,
+        text: &str,
+        references: &[ReferencedSchema<'_>],
+        numbering: Numbering,
+        bytes_max: usize,
+    ) -> Result<Self, InvalidSchema> {
         check_sizes(text, references)?;
         if format != SchemaFormat::Protobuf {
             let texts = references.iter().map(|it| it.text).chain([text]);
@@ -102,9 +124,12 @@ impl Schema {
             }
         }
         let schema = Self(match format {
-            SchemaFormat::Avro => Parsed::Avro(Box::new(AvroSchema::parse(text, references)?)),
+            SchemaFormat::Avro => Parsed::Avro(Box::new(match numbering {
+                Numbering::Normalized => AvroSchema::parse_normalized(text, references)?,
+                Numbering::AsDeclared => AvroSchema::parse(text, references)?,
+            })),
             SchemaFormat::Protobuf => {
-                Parsed::Protobuf(Box::new(ProtobufSchema::parse(text, references, bytes_max)?))
+                Parsed::Protobuf(Box::new(ProtobufSchema::parse(text, references, numbering, bytes_max)?))
             }
             SchemaFormat::Json => Parsed::Json(Box::new(JsonSchema::parse(text, references)?)),
         });
@@ -123,6 +148,12 @@ impl Schema {
         }
     }
 
+    /// Whether the client that sent this Protobuf schema writes indexes that would lead to other
+    /// messages in the normalized text. `client_normalizes` is false if only the registry does.
+    pub fn needs_declared_indexes(&self, client_normalizes: bool) -> bool {
+        matches!(&self.0, Parsed::Protobuf(it) if it.needs_declared_indexes(client_normalizes))
+    }
+
     /// Checks the rules that hold only for new schemas, such as valid names and defaults.
     pub fn check_new(&self) -> Result<(), InvalidSchema> {
         of_any_format!(self, it => it.check_new())
@@ -131,6 +162,11 @@ impl Schema {
     /// Prints the schema.
     pub fn text(&self, form: TextForm) -> Cow<'_, str> {
         of_any_format!(self, it => it.text(form))
+    }
+
+    /// Returns the text that Confluent's registry prints and hashes, if it is not the stored one.
+    pub fn hashed_text(&self) -> Option<&str> {
+        if let Parsed::Protobuf(it) = &self.0 { it.hashed_text.as_deref() } else { None }
     }
 
     /// Returns bytes that are equal for two spellings of one schema. They do not include the
@@ -196,7 +232,8 @@ impl Schema {
         }
     }
 
-    /// Returns the payload as one line of JSON, which [`encode`](Self::encode) accepts.
+    /// Returns the payload as one line of JSON. [`encode`](Self::encode) accepts it if the payload
+    /// is valid.
     ///
     /// # Errors
     /// Returns [`InvalidPayload`], also if `steps` are used up. They also limit the output.

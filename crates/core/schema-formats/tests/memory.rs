@@ -55,6 +55,24 @@ fn hostile_patterns_share_one_bound() {
     assert!(peak < LIMIT_BYTES + MIB, "{peak}");
 }
 
+fn a_backtracking_search_has_a_bounded_stack() {
+    let text = format!(r#""{}""#, "a".repeat(70_000));
+    for pattern in ["^(?=a)(?:(?:(?:b??){9999}){9999}){9999}", r"^(?:(a)|b)*\1c", "^(?=a)(?:(?:a|bc)?d??)*e"]
+    {
+        let schema = parse(&json!({"pattern": pattern}));
+        let (verdict, peak) = measure(|| validate(&schema, &text));
+        assert!(
+            verdict.unwrap_err().contains("cannot be checked") && peak < LIMIT_BYTES,
+            "{pattern}: {peak}"
+        );
+    }
+    for part in ["a", "[a-z]{5}", r"((\p{L}{5}){5}){5}", "(((a|bc){5}){5}){5}", "(?<!a)", "a+"] {
+        let schema =
+            parse(&json!({"pattern": format!("(?=a){}", part.repeat(if part.len() > 8 { 2 } else { 900 }))}));
+        assert_eq!(schema.check_new(), Ok(()));
+    }
+}
+
 fn ordinary_patterns_keep_their_caches() {
     for pattern in ["^[a-z]+$", "^.{1,2000}$", r"^\p{L}{1,20}$"] {
         let schema = parse(&json!({"pattern": pattern}));
@@ -101,6 +119,7 @@ fn schemas_allocate_no_more_than_their_limits() {
     limit_pattern_caches(LIMIT_BYTES);
     limit_json_trees(LIMIT_BYTES);
     hostile_patterns_share_one_bound();
+    a_backtracking_search_has_a_bounded_stack();
     ordinary_patterns_keep_their_caches();
     parsers_stay_within_their_limit();
     a_payload_is_refused_before_its_values_exceed_the_limit();

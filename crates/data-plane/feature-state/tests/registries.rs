@@ -80,6 +80,7 @@ impl OtherRegistry {
                 found.map(|it| with(it.clone(), "deleted", Value::Null))
             }
             ["config"] => Some(json!({"compatibilityLevel": "FULL", "defaultMetadata": {"a": 1}})),
+            ["config", "normalized"] => Some(json!({"normalize": true})),
             ["mode", subject] => self.modes.get(subject).cloned(),
             _ => None,
         }
@@ -94,7 +95,7 @@ impl OtherRegistry {
                 if self.refused_id.is_some_and(|id| body["id"] == id) {
                     return None;
                 }
-                self.versions.push(with(body, "subject", json!(subject)));
+                self.versions.push(with(with(body, "subject", json!(subject)), "guid", Value::Null));
             }
             ("DELETE", ["subjects", subject, "versions", number]) => {
                 let mut found = self.versions.iter_mut().filter(|it| it["subject"] == *subject);
@@ -222,6 +223,54 @@ async fn an_export_with_conflicts_reports_all_and_writes_nothing() {
         let report = export(client, &mut content(&versions()), false).await.unwrap();
         assert_eq!(report.conflicts.iter().map(|it| it.id.0).collect::<Vec<_>>(), [4, 2]);
         assert_eq!(other.lock().unwrap().versions, existing);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_export_lists_the_guids_that_the_target_has_not_kept() {
+    let guid = "095d71cf-1255-6b9d-5e33-0ad575b3df5d";
+    let mut source = content(&[with(version("a", 1, 1), "guid", json!(guid))]);
+    serve(OtherRegistry::default(), async |client, _| {
+        for added in [1, 0] {
+            let report = export(client, &mut source, false).await.unwrap();
+            assert_eq!(report.added, added);
+            assert_eq!(report.changed_guids[0].reason, format!("the target has no GUID in place of {guid}"));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_export_sends_the_text_from_which_the_target_derives_the_guid() {
+    let stored = |id, guid| {
+        let text = "syntax = \"proto3\";\n\nmessage M {\n  map<bool, bool> m = 1;\n}\n";
+        let protobuf = with(version("a", id, id), "schemaType", json!("PROTOBUF"));
+        with(with(protobuf, "schema", json!(text)), "guid", json!(guid))
+    };
+    let mut source = content(&[
+        stored(1, "b3b26330-92e3-7365-84f0-820c6a0092ed"),
+        stored(2, "ae924350-6afa-2412-90bd-6d393d7c0a20"),
+    ]);
+    serve(OtherRegistry::default(), async |client, other| {
+        export(client, &mut source, false).await.unwrap();
+        let has_entry = |version: &Value| version["schema"].as_str().unwrap().contains("message MEntry");
+        assert_eq!(other.lock().unwrap().versions.iter().map(has_entry).collect::<Vec<_>>(), [false, true]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_export_refuses_a_target_that_would_change_message_indexes() {
+    let with_entry = |subject, id| {
+        let protobuf = with(version(subject, 2, id), "schemaType", json!("PROTOBUF"));
+        with(protobuf, "schema", json!("message M { message E { option map_entry = true; } }"))
+    };
+    let other = OtherRegistry { versions: vec![version("normalized", 1, 1)], ..OtherRegistry::default() };
+    serve(other, async |client, _| {
+        let mut source = content(&[with_entry("normalized", 2), with_entry("plain", 3)]);
+        let report = export(client, &mut source, false).await.unwrap();
+        assert_eq!(report.conflicts.iter().map(|it| it.id.0).collect::<Vec<_>>(), [2]);
     })
     .await;
 }

@@ -20,7 +20,7 @@ import org.apache.avro.io.*;
  * is an array with one object for each schema, which is empty if the schema cannot be parsed:
  *
  * <pre>
- * text, resolved    the printed schema, with referenced types by name and inlined
+ * text, resolved    the printed schema, with the outermost type of each reference by name, and inlined
  * isValid           whether names and defaults are valid, too
  * isReadable        whether the other schema is a compatible reader
  * payload, json     a random value in base64, and as plain JSON with a wrapper for each union
@@ -55,8 +55,8 @@ public class AvroJudge {
             // Java checks the defaults again while it resolves names, by this setting of the thread.
             Schema.setValidateDefaults(validates);
             try {
-                for (JsonNode reference : source.get("references")) parser.parse(reference.asText());
-                var referenced = parser.getTypes().values();
+                var referenced = new ArrayList<Schema>();
+                for (JsonNode reference : source.get("references")) referenced.add(parser.parse(reference.asText()));
                 Schema schema = parser.parse(source.get("text").asText());
                 answer.put("text", schema.toString(referenced, false)).put("resolved", schema.toString());
                 answer.put("isValid", validates);

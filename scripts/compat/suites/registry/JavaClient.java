@@ -75,7 +75,7 @@ public class JavaClient {
         expect(client().getAllVersionsById(id), List.of(new SubjectVersion(subject, 1)));
         expect(new RestService(urls).getLatestVersionSchemaOnly(subject), second.canonicalString());
         expect(client().testCompatibility(subject, incompatible), false);
-        expectError(409, () -> client().register(subject, incompatible));
+        expectError(40901, () -> client().register(subject, incompatible));
         expectError(40403, () -> client().getId(subject, incompatible));
         expectError(40401, () -> client().getLatestSchemaMetadata("java-absent"));
 

@@ -209,7 +209,7 @@ def test_schemas_evolve_while_brokers_are_killed():
     schema["fields"].append({"name": "currency", "type": "string"})
     with pytest.raises(SchemaRegistryError, match=r'(?s)Order\.currency.*fix: .*"default"') as refusal:
         writer.write(AvroSerializer(registry(), json.dumps(schema)), value | {"currency": "EUR"})
-    assert refusal.value.error_code == 409
+    assert refusal.value.error_code == 40901
 
     valid = serializer(value, SerializationContext("evolving", MessageField.VALUE))
     for malformed in [b'{"id": 1}', valid[:8], valid + b"\0", b"\0\x7f\0\0\0" + valid[5:]]:

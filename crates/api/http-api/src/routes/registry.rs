@@ -59,6 +59,7 @@ const PREFIX: Param = Param::Query("subjectPrefix", Shape::Text, "");
 const FORMAT: Param = Param::Query("format", Shape::Text, "");
 const DELETED: Param = Param::Query("deleted", Shape::Flag, "");
 const DETAILS: Param = Param::Query("details", Shape::Flag, "");
+const RECURSIVE: Param = Param::Query("recursive", Shape::Flag, "");
 const OFFSET: Param = Param::Query("offset", Shape::Int64, "");
 const LIMIT: Param = Param::Query("limit", Shape::Int64, "");
 const SUBJECT: Param = Param::Path("subject", Shape::Text, "");
@@ -80,9 +81,16 @@ pub static LIST_ASSOCIATIONS: Route =
 /// List the supported formats
 pub static LIST_TYPES: Route = Route::get("/schemas/types", LISTED, Cost::LISTING.metered(), Audit::Read);
 
+/// Get the id of the cluster
+pub static GET_CLUSTER_ID: Route = Route::get("/v1/metadata/id", LISTED, Cost::LISTING.metered(), Audit::Read);
+
+/// Get the version of the broker
+pub static GET_SERVER_VERSION: Route =
+    Route::get("/v1/metadata/version", LISTED, Cost::LISTING.metered(), Audit::Read);
+
 /// List the contexts
 pub static LIST_CONTEXTS: Route = Route::get("/contexts", LISTED, Cost::LISTING.metered(), Audit::Read)
-    .params(&[OFFSET, LIMIT]);
+    .params(&[Param::Query("contextPrefix", Shape::Text, ""), OFFSET, LIMIT]);
 
 /// List the versions of all subjects, with their schemas
 pub static LIST_SCHEMAS: Route = Route::get("/schemas", LISTED, Cost::LISTING.metered(), Audit::Read)
@@ -91,7 +99,13 @@ pub static LIST_SCHEMAS: Route = Route::get("/schemas", LISTED, Cost::LISTING.me
 /// Get a schema by its id
 pub static GET_BY_ID: Route =
     Route::get("/schemas/ids/{id}", READ_SUBJECT, Cost::BOUNDED.metered(), Audit::Read)
-        .params(&[ID, HINT, FORMAT, DETAILS, Param::Query("fetchMaxId", Shape::Flag, "")]);
+        .params(&[
+            ID,
+            HINT,
+            FORMAT,
+            Param::Query("fetchMaxId", Shape::Flag, ""),
+            Param::Query("includeSubjects", Shape::Flag, ""),
+        ]);
 
 /// Get the text of a schema
 pub static GET_TEXT_BY_ID: Route =
@@ -170,7 +184,7 @@ pub static LIST_REFERRERS: Route = Route::get(
     Cost::LISTING.metered(),
     Audit::Read,
 )
-.params(&[SUBJECT, VERSION, OFFSET, LIMIT]);
+.params(&[SUBJECT, VERSION, DELETED, OFFSET, LIMIT]);
 
 /// Get the version that has a schema
 pub static LOOK_UP: Route = Route::post(
@@ -308,7 +322,8 @@ pub static DELETE_MODE: Route = Route::delete(
     Right::Contents(Items::Context(AlterConfigs)),
     Cost::BOUNDED.metered(),
     Audit::Request,
-);
+)
+.params(&[RECURSIVE]);
 
 /// Get the mode of a subject or a named context
 pub static GET_SCOPE_MODE: Route = Route::get(
@@ -336,7 +351,7 @@ pub static DELETE_SCOPE_MODE: Route = Route::delete(
     Cost::BOUNDED.metered(),
     Audit::Request,
 )
-.params(&[SUBJECT]);
+.params(&[SUBJECT, RECURSIVE]);
 
 /// Delete a context without subjects
 pub static DELETE_CONTEXT: Route = Route::delete(

@@ -1,8 +1,8 @@
 //! The REST API of the schema registry, which is that of Confluent's.
 //!
-//! It differs from the other APIs. Requests ignore unknown fields and parameters, `null` is the
-//! same as an absent field, and an error is a [`registry::RegistryError`]. The crate [`registry`]
-//! has the types of all bodies.
+//! It differs from the other APIs. [`registry::InputPlace`] decides about unknown fields and
+//! parameters, and an error is a [`registry::RegistryError`]. The crate [`registry`] has the types
+//! of all bodies.
 
 pub mod paths;
 mod problem;

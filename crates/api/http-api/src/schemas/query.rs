@@ -1,8 +1,9 @@
-//! The query parameters of all requests. Each request ignores those that it does not use.
+//! The query parameters of all requests. Each request accepts those of the others, because
+//! franz-go sends the parameters of a call with each of its requests.
 
 use std::fmt::{self, Write as _};
 
-use registry::{Deleted, RegistryCode, RegistryError};
+use registry::{Deleted, InputPlace, RegistryCode, RegistryError};
 
 use crate::route::segment;
 
@@ -25,8 +26,12 @@ pub struct RegistryQuery {
     pub subject: Option<String>,
     /// See [`SubjectPrefix`](registry::SubjectPrefix).
     pub subject_prefix: Option<String>,
+    /// The beginning of the names of contexts, with their dot.
+    pub context_prefix: Option<String>,
     /// The form of the text in the response.
     pub format: TextForm,
+    /// Normalize the schema in the request.
+    pub normalize: bool,
     /// Include soft-deleted versions.
     pub deleted: bool,
     /// Return only soft-deleted versions.
@@ -43,7 +48,11 @@ pub struct RegistryQuery {
     pub force: bool,
     /// Also return the highest id of the context.
     pub fetch_max_id: bool,
-    /// Also return `deleted`, `ts` and `user` of versions. Other registries ignore it.
+    /// Also return the live subjects that have a schema, as Karapace does.
+    pub include_subjects: bool,
+    /// Also remove the modes of the subjects in a context.
+    pub recursive: bool,
+    /// Also return the `user` of versions. Other registries ignore it.
     pub details: bool,
     /// The number of items of a list to skip.
     pub offset: usize,
@@ -54,7 +63,7 @@ pub struct RegistryQuery {
 }
 
 impl RegistryQuery {
-    /// Reads decoded parameters. A flag is set if its value is `true` in any case.
+    /// Reads decoded parameters. It refuses those that the registry would not apply.
     pub fn from_pairs<S: AsRef<str>>(pairs: impl IntoIterator<Item = (S, S)>) -> Result<Self, RegistryError> {
         let mut query = Self::default();
         let mut keys = Vec::new();
@@ -62,27 +71,32 @@ impl RegistryQuery {
         for (name, value) in pairs {
             let name = name.as_ref();
             let value = value.as_ref();
-            let is_set = value.eq_ignore_ascii_case("true");
+            let is_set = || InputPlace::read_flag(name, value);
             match name {
                 "key" => keys.push(value.to_owned()),
                 "value" => values.push(value.to_owned()),
                 "subjectPrefix" => query.subject_prefix = Some(value.to_owned()),
                 _ if value.is_empty() => {}
+                "contextPrefix" => query.context_prefix = Some(value.to_owned()),
                 "subject" => query.subject = Some(value.to_owned()),
                 "format" if value.eq_ignore_ascii_case("resolved") => query.format = TextForm::Resolved,
                 "format" if value.eq_ignore_ascii_case("serialized") => query.format = TextForm::Serialized,
-                "deleted" => query.deleted = is_set,
-                "deletedOnly" => query.deleted_only = is_set,
-                "latestOnly" => query.latest_only = is_set,
-                "permanent" => query.permanent = is_set,
-                "verbose" => query.verbose = is_set,
-                "defaultToGlobal" => query.default_to_global = is_set,
-                "force" => query.force = is_set,
-                "fetchMaxId" => query.fetch_max_id = is_set,
-                "details" => query.details = is_set,
+                "normalize" => query.normalize = is_set()?,
+                "deleted" => query.deleted = is_set()?,
+                // Confluent's Python client sends the second name.
+                "deletedOnly" | "deleted_only" => query.deleted_only = is_set()?,
+                "latestOnly" => query.latest_only = is_set()?,
+                "permanent" => query.permanent = is_set()?,
+                "verbose" => query.verbose = is_set()?,
+                "defaultToGlobal" => query.default_to_global = is_set()?,
+                "force" => query.force = is_set()?,
+                "fetchMaxId" => query.fetch_max_id = is_set()?,
+                "includeSubjects" => query.include_subjects = is_set()?,
+                "recursive" => query.recursive = is_set()?,
+                "details" => query.details = is_set()?,
                 "offset" => query.offset = count(name, value)?.unwrap_or(0),
-                "limit" => query.limit = count(name, value)?,
-                _ => {}
+                "limit" => query.limit = count(name, value)?.filter(|limit| *limit > 0),
+                _ => InputPlace::Query.check(name, value)?,
             }
         }
         if keys.len() != values.len() {
@@ -125,7 +139,9 @@ impl fmt::Display for RegistryQuery {
         let single = [
             ("subject", self.subject.clone()),
             ("subjectPrefix", self.subject_prefix.clone()),
+            ("contextPrefix", self.context_prefix.clone()),
             ("format", format),
+            ("normalize", flag(self.normalize)),
             ("deleted", flag(self.deleted)),
             ("deletedOnly", flag(self.deleted_only)),
             ("latestOnly", flag(self.latest_only)),
@@ -134,6 +150,8 @@ impl fmt::Display for RegistryQuery {
             ("defaultToGlobal", flag(self.default_to_global)),
             ("force", flag(self.force)),
             ("fetchMaxId", flag(self.fetch_max_id)),
+            ("includeSubjects", flag(self.include_subjects)),
+            ("recursive", flag(self.recursive)),
             ("details", flag(self.details)),
             ("offset", (self.offset > 0).then(|| self.offset.to_string())),
             ("limit", self.limit.map(|limit| limit.to_string())),
@@ -151,6 +169,7 @@ impl fmt::Display for RegistryQuery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::route::{Param, Shape};
 
     #[test]
     fn parameters_are_read_leniently_and_printed_encoded() {
@@ -161,11 +180,30 @@ mod tests {
             ("offset", "2"),
             ("format", ""),
             ("subject", "a/b&c"),
-            ("findTags", "x"),
+            ("findTags", ""),
         ];
         let query = RegistryQuery::from_pairs(pairs).unwrap();
         assert_eq!(query.to_string(), "?subject=a%2Fb%26c&deleted=true&offset=2");
         assert_eq!(query.page(1..5), [3, 4]);
         assert!(RegistryQuery::from_pairs([("limit", "ten")]).is_err());
+    }
+
+    #[test]
+    fn each_parameter_of_a_route_is_read() {
+        for param in crate::routes::registry::ROWS.iter().flat_map(|route| route.params) {
+            let (name, value) = match *param {
+                Param::Query(name, Shape::Flag, _) => (name, "true"),
+                Param::Query(name, Shape::Int64, _) => (name, "1"),
+                Param::Query(name, ..) => (name, "resolved"),
+                _ => continue,
+            };
+            let pairs = [(name, value)].into_iter().chain(match name {
+                "key" => Some(("value", value)),
+                "value" => Some(("key", value)),
+                _ => None,
+            });
+            let printed = RegistryQuery::from_pairs(pairs).unwrap().to_string();
+            assert!(printed.contains(&format!("{name}={value}")), "{name}: {printed}");
+        }
     }
 }

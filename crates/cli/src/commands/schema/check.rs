@@ -47,6 +47,9 @@ pub(crate) struct CheckArgs {
     /// Topic with the records [default: orders for the subject orders-value or orders-key]
     #[arg(long, requires = "records")]
     topic: Option<String>,
+    /// Accept a subject that has no versions yet
+    #[arg(long)]
+    allow_new: bool,
 }
 
 impl Render<Dmq> for Verdict {
@@ -133,9 +136,15 @@ impl CheckArgs {
         imports.retain(|import| import.version.is_none());
         let verdict = check_file(registry, &main, &mut references).await?;
         // A subject without versions accepts each schema, so a wrong name would pass unnoticed.
-        if verdict.version.is_none() && verdict.report.is_none() && !warn_if_topic(subject, connection).await
-        {
-            warn_if_similar(&subject.to_string(), &registry.subject_names().await);
+        if verdict.version.is_none() && verdict.report.is_none() {
+            if !warn_if_topic(subject, connection).await {
+                warn_if_similar(&subject.to_string(), &registry.subject_names().await);
+            }
+            if !self.allow_new {
+                return Err(Failure::usage(format!(
+                    "subject `{subject}` has no versions to compare with; add --allow-new if it is new"
+                )));
+            }
         }
         let records = match self.records {
             Some(records) => {

@@ -31,7 +31,7 @@ pub(crate) enum SchemaCommand {
     /// Check whether a subject accepts a file, and show the fix for each difference
     ///
     /// Nothing is registered. The exit code is 1 if the schema is incompatible, or if it cannot
-    /// read one of the records that --records selects.
+    /// read one of the records that --records selects. It is 2 if the subject does not exist.
     Check(CheckArgs),
     /// Show the difference between two versions, or between a version and a file
     Diff(DiffArgs),

@@ -83,6 +83,13 @@ impl TransferArgs {
         for problem in &report.unparsable {
             say!("warning: {problem}; it is served, but cannot be used to decode or validate records");
         }
+        report.changed_guids.iter().for_each(|problem| say!("warning: {problem}"));
+        if !report.changed_guids.is_empty() {
+            let versions = count(report.changed_guids.len(), "version");
+            say!(
+                "warning: {versions} lost the GUID; records that have it in a header cannot be decoded there"
+            );
+        }
         let conflicts = report.conflicts.len();
         connection.output.emit(&TransferReport { report, dry_run: self.execution.is_dry_run() })?;
         if conflicts == 0 {

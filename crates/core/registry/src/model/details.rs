@@ -39,6 +39,9 @@ pub struct VersionOfSchema {
     pub id: SchemaId,
     /// Whether the version is soft-deleted.
     pub deleted: bool,
+    /// The time of the registration, in Unix milliseconds. Older brokers omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ts: Option<u64>,
     /// Whether the subject is in another context, although the default one has a live subject with
     /// this name. Validation does not accept such a version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -25,7 +25,7 @@ impl RegistryCode {
     pub const VERSION_NOT_SOFT_DELETED: Self = Self(40407);
     pub const CONFIG_NOT_FOUND: Self = Self(40408);
     pub const MODE_NOT_FOUND: Self = Self(40409);
-    pub const INCOMPATIBLE: Self = Self(409);
+    pub const INCOMPATIBLE: Self = Self(40901);
     pub const INVALID_SCHEMA: Self = Self(42201);
     pub const INVALID_VERSION: Self = Self(42202);
     pub const INVALID_LEVEL: Self = Self(42203);
@@ -34,6 +34,8 @@ impl RegistryCode {
     pub const STILL_REFERENCED: Self = Self(42206);
     pub const INVALID_SUBJECT: Self = Self(42208);
     pub const TOO_LARGE: Self = Self(42209);
+    pub const INVALID_RULE_SET: Self = Self(42210);
+    pub const CONTEXT_NOT_EMPTY: Self = Self(42211);
     pub const QUOTA_EXCEEDED: Self = Self(429);
     pub const INTERNAL: Self = Self(500);
     pub const OUTCOME_UNKNOWN: Self = Self(50002);
@@ -145,6 +147,11 @@ impl RegistryError {
     /// The schema or one of its references is invalid.
     pub fn invalid_schema(reason: impl Display) -> Self {
         Self::new(RegistryCode::INVALID_SCHEMA, format!("Invalid schema: {reason}"))
+    }
+
+    /// The `ruleSet` of a new version is invalid.
+    pub fn invalid_rule_set(reason: impl Display) -> Self {
+        Self::new(RegistryCode::INVALID_RULE_SET, format!("Invalid rule set: {reason}"))
     }
 
     /// The text is not a version.

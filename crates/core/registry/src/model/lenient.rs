@@ -32,14 +32,14 @@ where
     Ok(optional_word(deserializer)?.unwrap_or_default())
 }
 
-/// Reads a number from 1 to 2^31-1. Clients send 0 or -1 for an absent one.
-pub(super) fn positive<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
-    let number = Option::<i64>::deserialize(deserializer)?.filter(|number| *number > 0);
+/// Reads a number from 1 to 2^31-1, or -1. Clients send 0 for an absent one.
+pub(super) fn version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
+    let number = Option::<i64>::deserialize(deserializer)?.filter(|number| *number > 0 || *number == -1);
     let too_large = |number| D::Error::custom(format!("{number} is above the maximum of {}", i32::MAX));
     number.map(|number| i32::try_from(number).map_err(|_| too_large(number))).transpose()
 }
 
-/// Like [`positive`], for the id of a schema.
+/// Like [`version`], for the id of a schema. Here -1 is also absent.
 pub(super) fn id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<common::SchemaId>, D::Error> {
-    Ok(positive(deserializer)?.map(common::SchemaId))
+    Ok(version(deserializer)?.filter(|id| *id > 0).map(common::SchemaId))
 }

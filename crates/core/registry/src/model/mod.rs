@@ -2,6 +2,7 @@
 
 mod details;
 mod error;
+mod inputs;
 mod json_text;
 mod lenient;
 mod settings;
@@ -11,8 +12,9 @@ mod versions;
 
 pub use details::{ReferencedText, SchemaDetails, VersionOfSchema};
 pub use error::{RegistryCode, RegistryError};
+pub use inputs::InputPlace;
 pub use json_text::JsonText;
-pub use settings::{ConfigUpdate, ModeSetting, RegistryConfig};
+pub use settings::{ConfigChange, ConfigUpdate, ModeSetting, RegistryConfig};
 pub use subject::{ContextName, SUBJECT_BYTES_MAX, Scope, Subject, SubjectPrefix};
 pub use transfer::{
     IMPORT_SCHEMAS_BYTES_MAX, ImportProblem, ImportReport, ImportRequest, ImportedSettings, RegistryMirror,

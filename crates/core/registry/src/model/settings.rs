@@ -9,21 +9,9 @@ use common::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{RegistryError, lenient};
+use super::{InputPlace, RegistryError, inputs::visit_fields, lenient};
 
-/// Settings of other registries that change results, and therefore cannot be ignored.
-const UNSUPPORTED: [&str; 5] =
-    ["alias", "defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
-
-fn find_unsupported(other: &BTreeMap<String, JsonTree>) -> Vec<&'static str> {
-    let is_set = |JsonTree(value): &JsonTree| match value {
-        Value::Object(members) => !members.is_empty(),
-        other => !other.is_null() && other != "",
-    };
-    UNSUPPORTED.into_iter().filter(|name| other.get(*name).is_some_and(is_set)).collect()
-}
-
-/// The request and the response of `PUT /config`. Absent settings do not change.
+/// The settings of a scope, and the response of `PUT /config`. Absent settings do not change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConfigUpdate {
@@ -36,30 +24,50 @@ pub struct ConfigUpdate {
     /// A property in `metadata`. Only versions with the same value are compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_group: Option<String>,
-    /// Stored and returned. Schemas are always compared in their normal form.
+    /// Whether each request is treated as if it had `normalize=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
 }
 
-impl ConfigUpdate {
+/// The body of `PUT /config`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConfigChange {
+    /// The settings that get a value.
+    pub update: ConfigUpdate,
+    /// The names of the fields that are `null`. These settings are inherited again.
+    pub removed: Vec<String>,
+}
+
+impl ConfigChange {
     /// Parses the body of a request, and refuses settings that are not supported.
     pub fn from_json(json: &[u8]) -> Result<Self, RegistryError> {
         #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
         struct Received {
             #[serde(flatten)]
             update: ConfigUpdate,
-            #[serde(flatten)]
-            other: BTreeMap<String, JsonTree>,
+            compatibility_level: Option<JsonTree>,
         }
-        let Received { mut update, other } =
+        let Received { mut update, compatibility_level } =
             serde_json::from_slice(json).map_err(RegistryError::invalid_level)?;
         // Users copy this name from responses. Ignoring it would leave the level unchanged.
-        if let (None, Some(JsonTree(level))) = (update.compatibility, other.get("compatibilityLevel")) {
+        if let (None, Some(JsonTree(level))) = (update.compatibility, compatibility_level) {
             update.compatibility = lenient::optional_word(level).map_err(RegistryError::invalid_level)?;
         }
-        match find_unsupported(&other).first() {
-            Some(name) => Err(RegistryError::not_permitted(format!("The setting `{name}` is not supported"))),
-            None => Ok(update),
+        InputPlace::Config.check_body(json)?;
+        let mut removed = Vec::new();
+        visit_fields(json, &mut |name, value| removed.extend((value == "null").then(|| name.to_owned())));
+        Ok(Self { update, removed })
+    }
+
+    /// Returns the settings that the change does not remove.
+    pub(crate) fn keep(&self, old: &ConfigUpdate) -> ConfigUpdate {
+        let keeps = |name: &str| !self.removed.iter().any(|it| it == name);
+        ConfigUpdate {
+            compatibility: old.compatibility.filter(|_| keeps("compatibility")),
+            compatibility_policy: old.compatibility_policy.filter(|_| keeps("compatibilityPolicy")),
+            compatibility_group: old.compatibility_group.clone().filter(|_| keeps("compatibilityGroup")),
+            normalize: old.normalize.filter(|_| keeps("normalize")),
         }
     }
 }
@@ -87,8 +95,11 @@ pub struct RegistryConfig {
 
 impl RegistryConfig {
     /// Returns the names of the settings that change results, but are not supported here.
-    pub fn unsupported(&self) -> Vec<&'static str> {
-        find_unsupported(&self.other)
+    pub fn unsupported(&self) -> Vec<&str> {
+        let is_refused = |(name, value): &(&String, &JsonTree)| {
+            InputPlace::Config.check(name, &value.0.to_string()).is_err()
+        };
+        self.other.iter().filter(is_refused).map(|(name, _)| name.as_str()).collect()
     }
 }
 
@@ -126,6 +137,7 @@ impl ModeSetting {
     /// Parses the body of a request. The mode can be in any case.
     pub fn from_json(json: &[u8]) -> Result<Self, RegistryError> {
         let JsonTree(body) = serde_json::from_slice(json).map_err(RegistryError::invalid_mode)?;
+        InputPlace::Mode.check_body(json)?;
         let word = body.get("mode").and_then(Value::as_str).unwrap_or_default();
         word.parse().map(|mode| Self { mode }).map_err(RegistryError::invalid_mode)
     }
@@ -137,7 +149,7 @@ mod tests {
 
     #[test]
     fn the_name_of_the_level_in_responses_is_an_alias() {
-        let level = |json: &str| ConfigUpdate::from_json(json.as_bytes()).map(|it| it.compatibility);
+        let level = |json: &str| ConfigChange::from_json(json.as_bytes()).map(|it| it.update.compatibility);
         let full = Ok(Some(CompatibilityLevel::Full));
         assert_eq!(level(r#"{"compatibilityLevel":"full"}"#), full);
         assert_eq!(level(r#"{"compatibilityLevel":"x","compatibility":"FULL"}"#), full);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::{SchemaId, schemas::RegistryMode};
+use common::{SchemaGuid, SchemaId, schemas::RegistryMode};
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigUpdate, ContextName, SchemaVersion, Scope, Subject};
@@ -21,6 +21,8 @@ pub struct ImportRequest {
     pub settings: Vec<ImportedSettings>,
     /// The lowest id that each context may assign from now on. A next id never decreases.
     pub next_ids: BTreeMap<ContextName, SchemaId>,
+    /// The GUIDs of permanently deleted schemas, each with the hash of its content.
+    pub retired_guids: BTreeMap<SchemaGuid, SchemaGuid>,
     /// Whether to report the result without writing anything.
     pub dry_run: bool,
 }
@@ -50,6 +52,9 @@ pub struct ImportReport {
     pub conflicts: Vec<ImportProblem>,
     /// The versions that are stored and served, but cannot be compared or used to decode records.
     pub unparsable: Vec<ImportProblem>,
+    /// The versions to which the target of an export has given another GUID, or none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changed_guids: Vec<ImportProblem>,
 }
 
 /// A version that needs attention.

@@ -63,12 +63,15 @@ pub struct SchemaRequest {
     /// The id, in IMPORT mode.
     #[serde(deserialize_with = "lenient::id", skip_serializing_if = "Option::is_none")]
     pub id: Option<SchemaId>,
-    /// The number that the new version must get.
-    #[serde(deserialize_with = "lenient::positive", skip_serializing_if = "Option::is_none")]
+    /// The number that the version must have. With -1, it must be the latest.
+    #[serde(deserialize_with = "lenient::version", skip_serializing_if = "Option::is_none")]
     pub version: Option<i32>,
     /// The GUID, in IMPORT mode.
     #[serde(deserialize_with = "lenient::optional_word", skip_serializing_if = "Option::is_none")]
     pub guid: Option<SchemaGuid>,
+    /// The parameter `normalize` of the URL.
+    #[serde(skip)]
+    pub normalize: bool,
 }
 
 /// A schema in a response.
@@ -109,8 +112,7 @@ impl From<RegisteredSchema> for SchemaRequest {
     }
 }
 
-/// A version of a subject, with its schema. Responses have `deleted`, `ts` and `user` only with
-/// `details=true`, because the tests of some clients refuse further fields.
+/// A version of a subject, with its schema. Responses have `user` only with `details=true`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchemaVersion {
     /// The subject, with its context.
@@ -173,7 +175,7 @@ mod tests {
     #[test]
     fn unknown_fields_nulls_and_placeholders_are_absent() {
         let body = json!({"schema": "{}", "schemaType": null, "references": null, "metadata": null,
-            "ruleSet": null, "id": -1, "version": 0, "guid": "", "propagateSchemaTags": true});
+            "ruleSet": null, "id": -1, "version": 0, "guid": "", "propagateSchemaTags": false});
         let expected = SchemaRequest { schema: "{}".to_owned(), ..SchemaRequest::default() };
         assert_eq!(from_value::<SchemaRequest>(body).unwrap(), expected);
     }

@@ -51,7 +51,7 @@ fn a_permanent_deletion_follows_a_soft_one() {
 
 /// sr#1429, ka#283
 #[test]
-fn a_permanent_deletion_leaves_only_the_next_id() {
+fn a_permanent_deletion_leaves_only_the_next_id_and_the_guids() {
     let mut owner = Owner::default();
     owner.register("a", "one");
     owner.register("b", "one");
@@ -61,7 +61,9 @@ fn a_permanent_deletion_leaves_only_the_next_id() {
     owner.purge("b");
     assert_eq!((owner.text(1, "").unwrap().as_str(), code(owner.text(2, ""))), ("one", 40403));
     owner.purge("a");
-    assert_eq!(owner.compacted(), [(b"next-id/.".to_vec(), Some(b"3".to_vec()))]);
+    let (guids, others): (Vec<_>, Vec<_>) =
+        owner.compacted().into_iter().partition(|(key, _)| key.starts_with(b"retired-guid/"));
+    assert_eq!((guids.len(), others), (2, vec![(b"next-id/.".to_vec(), Some(b"3".to_vec()))]));
     assert_eq!(owner.registry, Owner::replay(owner.compacted()).registry);
 }
 

@@ -2,6 +2,7 @@
 //! ignores `!`.
 
 mod deletions;
+mod guids;
 mod import;
 mod registration;
 mod replay;
@@ -152,8 +153,8 @@ impl Owner {
     }
 
     fn configure(&mut self, name: &str, config: serde_json::Value) -> Result<(), RegistryError> {
-        let update: ConfigUpdate = serde_json::from_value(config).unwrap();
-        self.write(|it| it.set_config(&scope(name), update))
+        let change = ConfigChange::from_json(config.to_string().as_bytes()).unwrap();
+        self.write(|it| it.set_config(&scope(name), change))
     }
 
     fn set_mode(&mut self, name: &str, mode: RegistryMode) {

@@ -7,14 +7,14 @@ const REGISTRY_BYTES_MAX: usize = 256 << 20;
 
 /// sr#3279, sr#3477, sr#2956, ka#89
 #[test]
-fn spellings_of_one_schema_share_an_id_in_their_context() {
+fn spellings_share_an_id_in_their_subject_and_texts_in_their_context() {
     let mut owner = Owner::default();
     assert_eq!([owner.register("a", "one"), owner.register("a", "two")], [(1, 1), (2, 2)]);
     let records = owner.log.len();
     assert_eq!(owner.register("a", "ONE"), (1, 1));
     assert_eq!(owner.log.len(), records);
-    assert_eq!(owner.register("b", "Two"), (2, 1));
-    assert_eq!(owner.text(2, "b").unwrap(), "two");
+    assert_eq!([owner.register("b", "two"), owner.register("c", "Two")], [(2, 1), (3, 1)]);
+    assert_eq!(owner.text(3, "c").unwrap(), "Two");
     assert_eq!(owner.register(":.eu:a", "two"), (1, 1));
 }
 
@@ -90,6 +90,45 @@ fn a_requested_version_must_be_the_next_one() {
 }
 
 #[test]
+fn a_requested_version_is_added_even_if_an_older_one_has_the_schema() {
+    let mut owner = Owner::default();
+    owner.register("a", "one");
+    owner.register("a", "two");
+    let request = |text, version| SchemaRequest { version: Some(version), ..schema(text) };
+    assert_eq!(owner.try_register("a", &request("two", -1)), Ok((2, 2)));
+    for _ in 0..2 {
+        assert_eq!(owner.try_register("a", &request("one", -1)), Ok((3, 3)));
+    }
+    for _ in 0..2 {
+        assert_eq!(owner.try_register("a", &request("two", 4)), Ok((4, 4)));
+    }
+    assert_eq!(code(owner.try_register("a", &request("two", 9))), 42201);
+    assert_eq!([owner.register("a", "one"), owner.register("a", "two")], [(1, 1), (2, 2)]);
+    let metadata = json!({"properties": {"confluent:version": "4"}});
+    assert_eq!(owner.details(4, "").unwrap().schema.metadata, Some(metadata.into()));
+}
+
+#[test]
+fn the_number_in_the_metadata_is_that_of_the_version() {
+    let metadata =
+        |number: &str| Some(json!({"properties": {"confluent:version": number, "major": "1"}}).into());
+    let numbered = |text, number| SchemaRequest { metadata: metadata(number), ..schema(text) };
+    let mut owner = Owner::default();
+    owner.try_register("a", &with_major("one", "1")).unwrap();
+    assert_eq!(owner.look_up("a", &numbered("one", "1"), false), Ok(1));
+    assert_eq!(code(owner.look_up("a", &numbered("one", "2"), false)), 40403);
+    assert_eq!(owner.try_register("a", &numbered("one", "2")), Ok((2, 2)));
+    assert_eq!(owner.register("a", "two"), (3, 3));
+    assert_eq!(owner.try_register("a", &numbered("three", "99")), Ok((4, 4)));
+    for id in 2..=4 {
+        assert_eq!(owner.details(id, "").unwrap().schema.metadata, metadata(&id.to_string()));
+    }
+    assert_eq!(owner.register("a", "two"), (3, 3));
+    assert_eq!(owner.look_up("a", &with_major("two", "1"), false), Ok(3));
+    assert_eq!(code(owner.look_up("a", &with_major("two", "2"), false)), 40403);
+}
+
+#[test]
 fn a_check_is_repeated_if_its_versions_settings_or_references_have_changed() {
     let changes: [fn(&mut Owner); 3] = [
         |owner| assert_eq!(owner.register("a", "other").1, 2),
@@ -132,7 +171,7 @@ fn references_are_resolved_once_and_in_order() {
         ["top", ":.eu:left", ":.eu:right"].map(subject)
     );
     assert_eq!(
-        owner.registry.referenced_by(&subject(":.eu:base"), Latest),
+        owner.registry.referenced_by(&subject(":.eu:base"), Latest, false),
         Ok(vec![SchemaId(3), SchemaId(4)])
     );
     assert_eq!(owner.registry.referring_subjects(&subject(":.eu:base"), Some(Number(1))), []);
@@ -158,7 +197,8 @@ fn a_guid_has_one_meaning_in_all_contexts() {
     let shared = owner.registry.schema(SchemaKey::Guid(guid(3, "")), &scope(":.eu:")).unwrap().into_details();
     assert_eq!((shared.context.to_string().as_str(), shared.versions.len()), (".eu", 2));
     let other_format = SchemaRequest { schema_type: "JSON".parse().unwrap(), ..schema("b") };
-    assert_eq!(code(owner.try_register("c", &other_format)), 42205);
+    let (id, _) = owner.try_register("c", &other_format).unwrap();
+    assert_ne!(owner.details(id, "").unwrap().schema.guid, shared.schema.guid);
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn each_setting_falls_back_to_the_context_and_the_registry() {
     assert_eq!(config.compatibility_policy, Some(CompatibilityPolicy::Lenient));
     assert_eq!(owner.write(|it| it.delete_config(&scope(":.eu:a"))).unwrap().normalize, Some(true));
     assert_eq!(level(&owner, ":.eu:a"), CompatibilityLevel::Forward);
-    assert_eq!(code(owner.write(|it| it.delete_mode(&scope("a")))), 40409);
+    assert_eq!(code(owner.write(|it| it.delete_mode(&scope("a"), false))), 40409);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Apache Avro. Java's library is the reference for accepted schemas, printed text and verdicts.
+//! Apache Avro. The reference for accepted schemas, printed text and verdicts is Confluent's
+//! registry, which uses Java's library.
 //!
 //! `parse` builds the graph in `types`, and each other module walks it. `tests/library.rs` shows
 //! why the crate `apache-avro` is used only in tests.
@@ -12,6 +13,7 @@ mod findings;
 mod input;
 mod logical;
 mod matching;
+mod normalize;
 mod parse;
 mod print;
 mod resolve;

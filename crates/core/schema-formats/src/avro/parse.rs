@@ -131,13 +131,11 @@ impl Parser {
             "record" | "error" | "enum" | "fixed" => return self.named(&word, members, namespace),
             "array" => Kind::Array(self.parse(required(&mut members, "items", "an array")?, namespace)?),
             "map" => Kind::Map(self.parse(required(&mut members, "values", "a map")?, namespace)?),
-            other => Kind::primitive(other).ok_or_else(|| {
-                InvalidSchema(format!(
-                    "\"type\" is {}, but must be a primitive type, record, enum, fixed, array or map; \
-                     to use a named type, write its name instead of the object",
-                    quoted(other)
-                ))
-            })?,
+            other => match Kind::primitive(other) {
+                Some(kind) => kind,
+                // Java before 1.12.2 takes the object for the name, and drops its other members.
+                None => return self.find(other, namespace),
+            },
         };
         Ok(self.push(with_properties(kind, None, members)))
     }
@@ -246,7 +244,7 @@ impl Parser {
         };
         let default = match (take(&mut members, "default"), &self.types.get(type_id).kind) {
             (Some(Value::String(text)), Kind::Float | Kind::Double) => match text.trim().parse::<f64>() {
-                Ok(number) if number.is_finite() => Some(Value::Number(format!("{number:e}").into())),
+                Ok(number) if number.is_finite() => Some(Value::float(number)),
                 _ => Some(Value::String(text)),
             },
             (default, _) => default,

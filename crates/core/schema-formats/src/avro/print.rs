@@ -2,37 +2,73 @@
 
 use super::{
     AvroSchema,
+    logical::Logical,
+    normalize,
     types::{Field, Kind, Named, Type, TypeId, Types, split_name},
-    value::{Members, Value},
+    value::{Members, Value, member},
 };
+use crate::Steps;
 
 /// The property that Java's code generator adds to strings and maps.
 const JAVA_STRING: &str = "avro.java.string";
 
-/// The differences from the stored text.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Style {
-    /// Full names, sorted keys and sorted aliases.
-    pub(super) is_normal: bool,
-    pub(super) inlines_references: bool,
+    pub(super) spelling: Spelling,
+    pub(super) inlining: Inlining,
     pub(super) omits_java_string: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Spelling {
+    #[default]
+    Java,
+    /// Full names, sorted keys and sorted aliases.
+    Normal,
+    /// The text that Confluent's normalization parses again. It has full names, so a type without
+    /// a namespace moves into the namespace around it.
+    Confluent,
+}
+
+/// The referenced types whose definition is printed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) enum Inlining {
+    #[default]
+    None,
+    /// All except the outermost type of each reference, as in Confluent's registry.
+    Inner,
+    All,
+}
+
+impl Inlining {
+    /// Returns for each type whether its name suffices.
+    fn known_types(self, schema: &AvroSchema) -> Vec<bool> {
+        let is_known = |(position, it): (usize, &Type)| {
+            it.is_referenced()
+                && match self {
+                    Self::None => true,
+                    Self::Inner => schema.referenced_roots.binary_search(&TypeId(position)).is_ok(),
+                    Self::All => false,
+                }
+        };
+        schema.types.0.iter().enumerate().map(is_known).collect()
+    }
 }
 
 /// Returns the JSON of a schema. Each named type is defined at its first use.
 pub(super) fn print(schema: &AvroSchema, style: Style) -> Value {
-    let types = &schema.types;
-    let is_known = types.0.iter().map(|it| it.is_referenced() && !style.inlines_references).collect();
-    let mut value = Printer { types, style, is_known }.print(schema.root, "");
-    if style.is_normal {
+    let is_known = style.inlining.known_types(schema);
+    let mut printer = Printer { types: &schema.types, style, is_known, steps: Steps::for_comparisons() };
+    let mut value = printer.print(schema.root, "");
+    if style.spelling == Spelling::Normal {
         value.normalize();
     }
     value
 }
 
 /// Whether [`print`] would nest more than `levels` records, arrays, maps and unions.
-pub(super) fn is_deeper_than(schema: &AvroSchema, levels: usize, inlines_references: bool) -> bool {
-    let mut is_known: Vec<_> =
-        schema.types.0.iter().map(|it| it.is_referenced() && !inlines_references).collect();
+pub(super) fn is_deeper_than(schema: &AvroSchema, levels: usize, inlining: Inlining) -> bool {
+    let mut is_known = inlining.known_types(schema);
     let mut pending = vec![(schema.root, 0)];
     while let Some((id, depth)) = pending.pop() {
         if depth > levels {
@@ -53,6 +89,8 @@ struct Printer<'a> {
     types: &'a Types,
     style: Style,
     is_known: Vec<bool>,
+    /// Bounds the checks of defaults in a normalization.
+    steps: Steps,
 }
 
 impl Printer<'_> {
@@ -83,22 +121,30 @@ impl Printer<'_> {
     }
 
     fn object(&self, printed: &Type, content: Option<(&str, Value)>, enclosing: &str) -> Value {
+        let is_confluent = self.style.spelling == Spelling::Confluent;
         let is_error = matches!(&printed.kind, Kind::Record(record) if record.is_error);
-        let word = if is_error { "error" } else { printed.kind.name() };
+        let word = if is_error && !is_confluent { "error" } else { printed.kind.name() };
         let mut members = Members::new();
         add(&mut members, "type", Some(word));
         if let Some(Named { full_name, doc, .. }) = printed.named.as_deref() {
             let (namespace, name) =
-                if self.style.is_normal { (enclosing, &**full_name) } else { split_name(full_name) };
+                if self.is_java() { split_name(full_name) } else { (enclosing, &**full_name) };
             add(&mut members, "name", Some(name));
             add(&mut members, "namespace", Some(namespace).filter(|&it| it != enclosing));
-            add(&mut members, "doc", doc.as_deref());
+            add(&mut members, "doc", doc.as_deref().filter(|doc| !is_confluent || !doc.is_empty()));
         }
         members.extend(content.map(|(key, value)| (key.to_owned(), value)));
         if let Kind::Enum(it) = &printed.kind {
             add(&mut members, "default", it.default.as_deref());
         }
-        self.add_properties(&mut members, &printed.properties);
+        // Confluent registers two more logical types. Java moves their name before the properties.
+        let logical = member(&printed.properties, "logicalType").and_then(Value::as_str);
+        let is_moved = matches!((word, logical), ("array", Some("map")) | ("record", Some("variant")));
+        let start = members.len();
+        self.add_properties(&mut members, &printed.properties, printed.logical);
+        if is_moved && let Some(properties) = members.get_mut(start..) {
+            properties.sort_by_key(|(key, _)| key != "logicalType");
+        }
         let namespace = split_name(printed.full_name()).0;
         // Java omits the leading dot, which moves the alias into the namespace of the type.
         let aliases =
@@ -110,25 +156,34 @@ impl Printer<'_> {
         if members.len() == 1 { word.into() } else { Value::Object(members) }
     }
 
-    fn field(&self, field: &Field, field_type: Value) -> Value {
+    fn field(&mut self, field: &Field, field_type: Value) -> Value {
         let mut members = Members::new();
         add(&mut members, "name", Some(field.name.as_str()));
         add(&mut members, "type", Some(field_type));
         add(&mut members, "doc", field.doc.as_deref());
-        add(&mut members, "default", field.default.clone());
+        let default = match self.style.spelling {
+            Spelling::Confluent => normalize::default(self.types, field, &mut self.steps),
+            Spelling::Java | Spelling::Normal => field.default.clone(),
+        };
+        add(&mut members, "default", default);
         add(&mut members, "order", field.order);
         self.add_aliases(&mut members, field.aliases.clone());
-        self.add_properties(&mut members, &field.properties);
+        self.add_properties(&mut members, &field.properties, None);
         Value::Object(members)
     }
 
-    fn add_properties(&self, members: &mut Members, properties: &Members) {
+    fn add_properties(&self, members: &mut Members, properties: &Members, logical: Option<Logical>) {
+        if self.style.spelling == Spelling::Confluent {
+            // Java ignores a logical type next to this property.
+            let logical = logical.filter(|_| member(properties, JAVA_STRING).is_none());
+            return members.extend(normalize::properties(properties, logical));
+        }
         let is_kept = |key: &str| !self.style.omits_java_string || key != JAVA_STRING;
         members.extend(properties.iter().filter(|(key, _)| is_kept(key)).cloned());
     }
 
     fn add_aliases(&self, members: &mut Members, mut aliases: Vec<String>) {
-        if self.style.is_normal {
+        if !self.is_java() {
             aliases.sort_unstable();
         }
         add(members, "aliases", (!aliases.is_empty()).then(|| strings(aliases.into_iter())));
@@ -138,7 +193,11 @@ impl Printer<'_> {
         let (namespace, name) = split_name(full_name);
         let is_keyword = Kind::primitive(name).is_some()
             || ["record", "enum", "array", "map", "union", "fixed"].contains(&name);
-        if namespace == enclosing && !is_keyword && !self.style.is_normal { name } else { full_name }
+        if namespace == enclosing && !is_keyword && self.is_java() { name } else { full_name }
+    }
+
+    fn is_java(&self) -> bool {
+        self.style.spelling == Spelling::Java
     }
 }
 

@@ -13,7 +13,7 @@ use super::{
     input::Input,
     parse,
     parse::Parser,
-    print::{Style, is_deeper_than, print},
+    print::{Inlining, Spelling, Style, is_deeper_than, print},
     resolve::Resolver,
     types::{Kind, Type, TypeId, Types},
     validate::Validator,
@@ -30,12 +30,15 @@ pub(super) const RESOLVED_NESTING_MAX: usize = NESTING_MAX + REFERENCES_MAX;
 /// The most JSON values in all references. Each schema parses its references again.
 const REFERENCED_VALUES_MAX: usize = 250_000;
 
-const NORMAL: Style = Style { is_normal: true, inlines_references: false, omits_java_string: false };
+const NORMAL: Style =
+    Style { spelling: Spelling::Normal, inlining: Inlining::None, omits_java_string: false };
 
 #[derive(Debug)]
 pub(crate) struct AvroSchema {
     pub(super) types: Types,
     pub(super) root: TypeId,
+    /// The outermost type of each reference, sorted.
+    pub(super) referenced_roots: Vec<TypeId>,
     stored_text: String,
     /// The JSON values of the text and its references. Each takes about a microsecond to parse.
     pub(crate) values: usize,
@@ -55,11 +58,35 @@ pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
 impl AvroSchema {
     pub(crate) fn parse(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, InvalidSchema> {
         let mut schema = Self::without_text(text, references)?;
-        schema.stored_text = print(&schema, Style::default()).to_string();
-        if schema.stored_text != text {
-            schema.check_stored_text(references)?;
+        // Confluent's text repeats the inner types of references, which can exceed a limit.
+        if references.is_empty()
+            || is_deeper_than(&schema, NESTING_MAX, Inlining::Inner)
+            || schema.print_stored_text(Inlining::Inner, text, references).is_err()
+        {
+            schema.print_stored_text(Inlining::None, text, references)?;
         }
         Ok(schema)
+    }
+
+    /// Returns the schema that Confluent's normalization makes of a text. It can lack defaults.
+    pub(crate) fn parse_normalized(
+        text: &str,
+        references: &[ReferencedSchema<'_>],
+    ) -> Result<Self, InvalidSchema> {
+        let received = Self::without_text(text, references)?;
+        let text = print(&received, Style { spelling: Spelling::Confluent, ..Style::default() }).to_string();
+        drop(received);
+        Self::parse(&text, references).map_err(|error| InvalidSchema(format!("after normalization, {error}")))
+    }
+
+    fn print_stored_text(
+        &mut self,
+        inlining: Inlining,
+        received: &str,
+        references: &[ReferencedSchema<'_>],
+    ) -> Result<(), InvalidSchema> {
+        self.stored_text = print(self, Style { inlining, ..Style::default() }).to_string();
+        if self.stored_text == received { Ok(()) } else { self.check_stored_text(references) }
     }
 
     fn without_text(text: &str, references: &[ReferencedSchema<'_>]) -> Result<Self, InvalidSchema> {
@@ -79,16 +106,20 @@ impl AvroSchema {
                 )))
             })
         };
+        let mut referenced_roots = Vec::with_capacity(references.len());
         for ReferencedSchema { name, text } in references {
-            add(text, true).map_err(|error| InvalidSchema(format!("reference {}: {error}", quoted(name))))?;
+            let in_reference = |error| InvalidSchema(format!("reference {}: {error}", quoted(name)));
+            referenced_roots.push(add(text, true).map_err(in_reference)?);
         }
+        referenced_roots.sort_unstable();
         let root = add(text, false)?;
         let values = referenced + count_values(text);
-        let schema = Self { types: parser.finish(), root, stored_text: String::new(), values };
-        for (levels, inlines, scope) in
-            [(NESTING_MAX, false, ""), (RESOLVED_NESTING_MAX, true, " with its references")]
+        let schema =
+            Self { types: parser.finish(), root, referenced_roots, stored_text: String::new(), values };
+        for (levels, inlining, scope) in
+            [(NESTING_MAX, Inlining::None, ""), (RESOLVED_NESTING_MAX, Inlining::All, " with its references")]
         {
-            if is_deeper_than(&schema, levels, inlines) {
+            if is_deeper_than(&schema, levels, inlining) {
                 return Err(InvalidSchema(format!(
                     "the schema{scope} has more than {levels} levels of nesting"
                 )));
@@ -126,9 +157,11 @@ impl AvroSchema {
 
     pub(crate) fn text(&self, form: TextForm) -> Cow<'_, str> {
         match form {
-            TextForm::Stored | TextForm::Serialized => Cow::Borrowed(&self.stored_text),
+            TextForm::Stored | TextForm::Normalized | TextForm::Serialized => {
+                Cow::Borrowed(&self.stored_text)
+            }
             TextForm::Resolved => {
-                print(self, Style { inlines_references: true, ..Style::default() }).to_string().into()
+                print(self, Style { inlining: Inlining::All, ..Style::default() }).to_string().into()
             }
             TextForm::Indented => format!("{:#}", print(self, Style::default())).into(),
         }
@@ -139,8 +172,11 @@ impl AvroSchema {
     }
 
     pub(crate) fn lookup_forms(&self) -> Vec<Vec<u8>> {
-        let form = |inlines_references| Style { inlines_references, omits_java_string: true, ..NORMAL };
-        [false, true].map(|inlines| print(self, form(inlines)).to_string().into_bytes()).into()
+        let form = |inlining| Style { inlining, omits_java_string: true, ..NORMAL };
+        let printed = |inlining| print(self, form(inlining)).to_string().into_bytes();
+        let own = printed(Inlining::None);
+        let inlined = if self.referenced_roots.is_empty() { own.clone() } else { printed(Inlining::All) };
+        vec![own, inlined]
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

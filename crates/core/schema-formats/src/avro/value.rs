@@ -10,6 +10,9 @@ use crate::ordered_json::Json;
 /// Deeper lines are not indented further, which bounds the size of the text.
 const INDENTATION_MAX: usize = 32;
 
+/// Java's `Double.MIN_VALUE`, which Rust and the normal form round to one digit.
+const DOUBLE_MIN: &str = "4.9E-324";
+
 /// The members of an object in their order. The keys are unique.
 pub(super) type Members = Vec<(String, Value)>;
 
@@ -53,6 +56,26 @@ impl Value {
         match self {
             Self::String(text) => Some(text),
             _ => None,
+        }
+    }
+
+    /// Returns a number as Java reads it. An integer must fit into 64 bits.
+    pub(super) fn as_f64(&self) -> Option<f64> {
+        match self {
+            Self::Integer(number) => Some(*number as f64),
+            Self::Number(text) if has_fraction(text) => text.parse().ok(),
+            _ => None,
+        }
+    }
+
+    /// Returns a `float` or a `double` as Java prints it: with the fewest digits, but at least two.
+    pub(super) fn float(number: impl Into<f64> + Copy + fmt::UpperExp) -> Self {
+        let shortest = format!("{number:E}");
+        match number.into() {
+            f64::INFINITY => "Infinity".into(),
+            f64::NEG_INFINITY => "-Infinity".into(),
+            _ if shortest.contains('.') => Self::Number(shortest.into()),
+            _ => Self::Number(format!("{number:.1E}").into()),
         }
     }
 
@@ -106,7 +129,7 @@ impl Value {
             Self::Bool(value) => write!(out, "{value}"),
             Self::Integer(value) => write!(out, "{value}"),
             Self::Number(text) => match text.parse() {
-                Ok(number) if has_fraction(text) => write_java_double(out, number),
+                Ok(number) if has_fraction(text) && &**text != DOUBLE_MIN => write_java_double(out, number),
                 _ => out.write_str(text),
             },
             Self::String(text) => write_string(out, text),

@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use serde_json::Value;
 
 use super::graph::float;
+use crate::steps::{OutOfSteps, Steps};
 
 pub(super) fn are_equal(first: &Value, second: &Value) -> bool {
     match (first, second) {
@@ -20,25 +21,33 @@ pub(super) fn are_equal(first: &Value, second: &Value) -> bool {
 }
 
 /// Returns the indexes of two equal items.
-pub(super) fn find_duplicate(items: &[Value]) -> Option<(usize, usize)> {
+pub(super) fn find_duplicate(
+    items: &[Value],
+    steps: &mut Steps,
+) -> Result<Option<(usize, usize)>, OutOfSteps> {
     let mut hashed = Vec::with_capacity(items.len());
     for (index, item) in items.iter().enumerate() {
         let mut hasher = DefaultHasher::new();
-        hash(item, &mut hasher);
-        hashed.push((hasher.finish(), index, item));
+        let size = hash(item, &mut hasher);
+        steps.take(2 * size + 1)?;
+        hashed.push((hasher.finish(), index, item, size));
     }
     hashed.sort_unstable_by_key(|it| (it.0, it.1));
-    let pairs = hashed.chunk_by(|a, b| a.0 == b.0).filter_map(|similar| {
-        similar.iter().enumerate().find_map(|(position, later)| {
-            let earlier = similar.iter().take(position).find(|it| are_equal(it.2, later.2))?;
-            Some((earlier.1, later.1))
-        })
-    });
-    pairs.min_by_key(|pair| pair.1)
+    let mut pairs = Vec::new();
+    for similar in hashed.chunk_by(|a, b| a.0 == b.0) {
+        for (position, &(_, index, item, size)) in similar.iter().enumerate().skip(1) {
+            steps.take(position as u64 * size / 4)?;
+            if let Some(earlier) = similar.iter().take(position).find(|it| are_equal(it.2, item)) {
+                pairs.push((earlier.1, index));
+                break;
+            }
+        }
+    }
+    Ok(pairs.into_iter().min_by_key(|pair| pair.1))
 }
 
 /// Gives equal values the same hash. Returns the size of the value in steps.
-pub(super) fn hash(value: &Value, hasher: &mut DefaultHasher) -> u64 {
+fn hash(value: &Value, hasher: &mut DefaultHasher) -> u64 {
     let mut size = 1;
     match value {
         Value::Null => hasher.write_u64(3_221_225_473),

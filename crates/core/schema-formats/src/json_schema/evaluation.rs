@@ -1,6 +1,7 @@
 //! Applies the keywords of the graph to a value, up to the first violation.
 //!
-//! `cost` has bounded the work and the depth, so this must visit nothing that `cost` does not.
+//! A keyword that cannot be checked is a [`Doubt`]. It matters only if the verdict depends on it: a
+//! violation of another keyword, or another matching branch of `anyOf`, still decides.
 
 use serde_json::{Map, Number, Value};
 
@@ -15,6 +16,12 @@ use crate::steps::{OutOfSteps, Steps};
 /// The values 1/n of `multipleOf` that count as decimal. A division of floats would refuse 19.99 as
 /// a multiple of 0.01.
 const FRACTIONS: [f64; 13] = [5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
+
+/// The most subschemas that are applied inside each other. This bounds the stack.
+pub(super) const DEPTH_MAX: usize = 200;
+
+/// The steps of a visit that checks only the type. A node with constraints takes three times that.
+const CALL_STEPS: u64 = 3;
 
 /// The first keyword of one node that a value fails. It allocates nothing, because most violations
 /// only rule out a branch.
@@ -65,16 +72,44 @@ fn mark(evaluated: &mut [bool], position: usize) {
     }
 }
 
-/// One validation. Its verdicts mean nothing once the steps are exhausted.
-pub(super) struct Evaluation<'g, 's> {
-    pub(super) graph: &'g Graph,
-    pub(super) searcher: Searcher,
-    pub(super) steps: &'s mut Steps,
+/// A node whose result is unknown.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Doubt<'g> {
+    Pattern(&'g Node, &'g Pattern),
+    Depth(&'g Node),
 }
 
-impl<'g> Evaluation<'g, '_> {
+/// One validation. Its verdicts mean nothing once the steps are exhausted.
+pub(super) struct Evaluation<'g, 's> {
+    graph: &'g Graph,
+    searcher: Searcher,
+    steps: &'s mut Steps,
+    depth: usize,
+    /// If set, a verdict without a violation is unknown. A violation is always certain.
+    pub(super) doubt: Option<Doubt<'g>>,
+    /// The node that has taken the last step.
+    pub(super) exhausted_at: Option<&'g Node>,
+}
+
+impl<'g, 's> Evaluation<'g, 's> {
+    pub(super) fn new(graph: &'g Graph, steps: &'s mut Steps) -> Self {
+        Self { graph, searcher: Searcher::default(), steps, depth: 0, doubt: None, exhausted_at: None }
+    }
+
+    /// Whether the value has no violation. Use it only for a node that the value must match.
     pub(super) fn accepts(&mut self, id: NodeId, value: &Value) -> bool {
         self.check(id, value, &mut []).is_ok()
+    }
+
+    /// Whether the value matches a node. Returns `None`, and keeps the doubt, if that is unknown.
+    fn decide(&mut self, id: NodeId, value: &Value, evaluated: &mut [bool]) -> Option<bool> {
+        let outer = self.doubt.take();
+        let is_match = self.check(id, value, evaluated).is_ok();
+        if is_match && self.doubt.is_some() {
+            return None;
+        }
+        self.doubt = outer;
+        Some(is_match)
     }
 
     /// Applies a node. Only if it accepts the value, its evaluated parts are added to `outer`.
@@ -83,21 +118,45 @@ impl<'g> Evaluation<'g, '_> {
         'g: 'a,
     {
         let node = self.graph.resolved(id);
-        require(!self.steps.is_exhausted(), Violation::OutOfSteps)?;
+        self.steps.take(CALL_STEPS)?;
         require(node.types().contains(Types::of(value)), Violation::Type)?;
         if node.is_simple() {
             return Ok(());
         }
+        if self.depth == DEPTH_MAX {
+            self.doubt = Some(Doubt::Depth(node));
+            return Ok(());
+        }
+        self.depth += 1;
+        let verdict = self.check_keywords(node, value, outer);
+        self.depth -= 1;
+        if self.steps.is_exhausted() {
+            self.exhausted_at.get_or_insert(node);
+        }
+        verdict
+    }
+
+    fn check_keywords<'a>(&mut self, node: &'g Node, value: &'a Value, outer: &mut [bool]) -> Verdict<'a>
+    where
+        'g: 'a,
+    {
+        let (rest, parts, value_steps) = match value {
+            Value::Object(members) => {
+                (node.subschema("unevaluatedProperties"), members.len(), node.names_steps)
+            }
+            Value::Array(items) => (node.subschema("unevaluatedItems"), items.len(), 0),
+            Value::String(text) => (None, 0, text.len() as u64 / 256),
+            _ => (None, 0, 0),
+        };
+        let tracked = if rest.is_some() { parts } else { outer.len() };
+        self.steps.take(
+            2 * CALL_STEPS + node.values_steps + value_steps + (node.limits.len() + tracked) as u64 / 2,
+        )?;
         if let Some(values) = &node.values {
             require(values.values().any(|it| are_equal(it, value)), Violation::Enum)?;
         }
         check_limits(node, value)?;
-        let (rest, parts) = match value {
-            Value::Object(members) => (node.subschema("unevaluatedProperties"), members.len()),
-            Value::Array(items) => (node.subschema("unevaluatedItems"), items.len()),
-            _ => (None, 0),
-        };
-        let mut evaluated = vec![false; if rest.is_some() { parts } else { outer.len() }];
+        let mut evaluated = vec![false; tracked];
         match (value, &node.pattern) {
             (Value::Object(members), _) => {
                 check_required(node, members)?;
@@ -108,39 +167,54 @@ impl<'g> Evaluation<'g, '_> {
             }
             (Value::Array(items), _) => self.check_items(node, items, &mut evaluated)?,
             (Value::String(text), Some(pattern)) => {
-                require(
-                    pattern.is_match(text, &mut self.searcher, self.steps)?,
-                    Violation::Pattern(pattern),
-                )?;
+                require(self.search(node, pattern, text)? != Some(false), Violation::Pattern(pattern))?;
             }
             _ => {}
         }
         self.check_branches(node, value, &mut evaluated)?;
         if let Some(id) = rest {
-            self.check_unevaluated(id, value, &evaluated)?;
+            // After a doubt, `evaluated` can lack some parts.
+            if self.doubt.is_none() {
+                self.check_unevaluated(id, value, &evaluated)?;
+            }
             evaluated.fill(true);
         }
         outer.iter_mut().zip(evaluated).for_each(|(outer, own)| *outer |= own);
         Ok(())
     }
 
+    fn search(
+        &mut self,
+        node: &'g Node,
+        pattern: &'g Pattern,
+        text: &str,
+    ) -> Result<Option<bool>, OutOfSteps> {
+        let is_match = pattern.is_match(text, &mut self.searcher, self.steps)?;
+        if is_match.is_none() {
+            self.doubt = Some(Doubt::Pattern(node, pattern));
+        }
+        Ok(is_match)
+    }
+
     fn check_members<'a>(
         &mut self,
-        node: &Node,
+        node: &'g Node,
         members: &'a Map<String, Value>,
         evaluated: &mut [bool],
     ) -> Verdict<'a> {
         let additional = node.subschema("additionalProperties");
         let names = node.subschema("propertyNames");
         for (position, (name, member)) in members.iter().enumerate() {
+            self.steps.take(1 + name.len() as u64 / 64)?;
             let mut is_listed = false;
             if let Some(&id) = node.properties.get(name) {
                 is_listed = true;
                 require(self.accepts(id, member), Violation::Member(id, name, member))?;
             }
             for (pattern, id) in &node.pattern_properties {
-                if pattern.is_match(name, &mut self.searcher, self.steps)? {
-                    is_listed = true;
+                let is_match = self.search(node, pattern, name)?;
+                is_listed |= is_match != Some(false);
+                if is_match == Some(true) {
                     require(self.accepts(*id, member), Violation::Member(*id, name, member))?;
                 }
             }
@@ -152,6 +226,7 @@ impl<'g> Evaluation<'g, '_> {
                 mark(evaluated, position);
             }
             if let Some(id) = names {
+                self.steps.take(4)?;
                 require(self.accepts(id, &Value::String(name.clone())), Violation::PropertyName(name))?;
             }
         }
@@ -166,14 +241,15 @@ impl<'g> Evaluation<'g, '_> {
             mark(evaluated, index);
         }
         if node.has_unique_items
-            && let Some((first, second)) = find_duplicate(items)
+            && let Some((first, second)) = find_duplicate(items, self.steps)?
         {
             return Err(Violation::Duplicate(first, second));
         }
         let Some(id) = node.subschema("contains") else { return Ok(()) };
         let mut count = 0;
         for (index, item) in items.iter().enumerate() {
-            if self.accepts(id, item) {
+            let Some(is_match) = self.decide(id, item, &mut []) else { return Ok(()) };
+            if is_match {
                 count += 1;
                 mark(evaluated, index);
             }
@@ -185,25 +261,39 @@ impl<'g> Evaluation<'g, '_> {
 
     fn check_branches(&mut self, node: &Node, value: &Value, evaluated: &mut [bool]) -> Verdict<'static> {
         if let Some(id) = node.subschema("not") {
-            require(!self.accepts(id, value), Violation::Not)?;
+            require(self.decide(id, value, &mut []) != Some(true), Violation::Not)?;
         }
-        let needs_all_matches = !evaluated.is_empty();
-        let mut matches = |id: NodeId| self.check(id, value, evaluated).is_ok();
-        let [(_, all_of), (_, any_of), (_, one_of)] = node.applied_branches();
-        for &id in all_of {
-            require(matches(id), Violation::Subschema(id))?;
+        for &id in &node.all_of {
+            require(self.check(id, value, evaluated).is_ok(), Violation::Subschema(id))?;
         }
-        let wanted = if needs_all_matches { any_of.len() } else { 1 };
-        let matching = any_of.iter().filter(|id| matches(**id)).take(wanted).count();
-        require(matching > 0 || any_of.is_empty(), Violation::AnyOf)?;
-        let mut matching = one_of.iter().enumerate().filter(|it| matches(*it.1)).map(|it| it.0);
-        match (matching.next(), matching.next()) {
-            (Some(first), Some(second)) => return Err(Violation::OneOf(Some((first, second)))),
-            (first, _) => require(first.is_some() || one_of.is_empty(), Violation::OneOf(None))?,
+        let (any_of, one_of) = node.applied_unions();
+        let earlier_doubt = self.doubt;
+        let mut may_match = any_of.is_empty();
+        for &id in any_of {
+            let is_match = self.decide(id, value, evaluated);
+            may_match |= is_match != Some(false);
+            // `unevaluated*` needs the results of all branches.
+            if is_match == Some(true) && evaluated.is_empty() {
+                self.doubt = earlier_doubt;
+                break;
+            }
         }
-        let Some(condition) = node.subschema("if") else { return Ok(()) };
-        match node.subschema(if matches(condition) { "then" } else { "else" }) {
-            Some(id) => require(matches(id), Violation::Subschema(id)),
+        require(may_match, Violation::AnyOf)?;
+        let mut may_match = one_of.is_empty();
+        let mut matching = None;
+        for (index, &id) in one_of.iter().enumerate() {
+            let is_match = self.decide(id, value, evaluated);
+            may_match |= is_match != Some(false);
+            if is_match == Some(true)
+                && let Some(first) = matching.replace(index)
+            {
+                return Err(Violation::OneOf(Some((first, index))));
+            }
+        }
+        require(may_match, Violation::OneOf(None))?;
+        let condition = node.subschema("if").and_then(|id| self.decide(id, value, evaluated));
+        match condition.and_then(|holds| node.subschema(if holds { "then" } else { "else" })) {
+            Some(id) => require(self.check(id, value, evaluated).is_ok(), Violation::Subschema(id)),
             None => Ok(()),
         }
     }
@@ -239,7 +329,15 @@ fn check_limits<'a>(node: &'a Node, value: &Value) -> Verdict<'a> {
             check_count(keyword, bound, members.len())
         }
         (_, Value::Number(number)) => {
-            require(is_within(keyword, float(bound), float(number)), Violation::Limit(keyword, bound, 0))
+            // Large integers are equal as floats, but their difference keeps its sign.
+            let is_within = match (bound.as_i128(), number.as_i128()) {
+                (Some(factor), Some(number)) if keyword == "multipleOf" => {
+                    number.checked_rem(factor) == Some(0)
+                }
+                (Some(bound), Some(number)) => is_within(keyword, 0.0, (number - bound) as f64),
+                _ => is_within(keyword, float(bound), float(number)),
+            };
+            require(is_within, Violation::Limit(keyword, bound, 0))
         }
         _ => Ok(()),
     })

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Index,
+    sync::Arc,
 };
 
 use serde_json::{Number, Value};
@@ -113,7 +114,7 @@ pub(super) struct Node {
     /// The cost of comparing a value with all `values`.
     pub(super) values_steps: u64,
     pub(super) limits: BTreeMap<&'static str, Number>,
-    pub(super) pattern: Option<Pattern>,
+    pub(super) pattern: Option<Arc<Pattern>>,
     pub(super) format: Option<String>,
     pub(super) has_unique_items: bool,
     pub(super) has_default: bool,
@@ -122,7 +123,7 @@ pub(super) struct Node {
     /// The cost of looking for all names that `required` and the dependencies list.
     pub(super) names_steps: u64,
     pub(super) properties: BTreeMap<String, NodeId>,
-    pub(super) pattern_properties: Vec<(Pattern, NodeId)>,
+    pub(super) pattern_properties: Vec<(Arc<Pattern>, NodeId)>,
     pub(super) dependent_schemas: BTreeMap<String, NodeId>,
     pub(super) prefix_items: Vec<NodeId>,
     /// Includes the targets of references.
@@ -135,25 +136,6 @@ pub(super) struct Node {
     pub(super) alias: Option<NodeId>,
     /// A node that accepts the same values as `any_of` and `one_of`, with less work.
     pub(super) decision_tree: Option<NodeId>,
-    /// In a decision tree, the meaning of the keyword `if`.
-    pub(super) tag_test: Option<Box<TagTest>>,
-}
-
-/// A condition whose result is known without the validator.
-#[derive(Debug)]
-pub(super) struct TagTest {
-    pub(super) tag: String,
-    /// `None` tests only that the value is an object with the tag.
-    pub(super) values: Option<BTreeSet<String>>,
-}
-
-impl TagTest {
-    pub(super) fn passes(&self, value: &Value) -> bool {
-        match (value.get(&self.tag), &self.values) {
-            (member, None) => member.is_some(),
-            (member, Some(values)) => member.and_then(Value::as_str).is_some_and(|it| values.contains(it)),
-        }
-    }
 }
 
 impl Node {
@@ -165,12 +147,11 @@ impl Node {
         self.subschemas.get(keyword).copied()
     }
 
-    /// Returns the lists of subschemas that validation applies to the value itself, by keyword.
-    pub(super) fn applied_branches(&self) -> [(&'static str, &[NodeId]); 3] {
+    /// Returns the branches of `anyOf` and of `oneOf` that validation applies.
+    pub(super) fn applied_unions(&self) -> (&[NodeId], &[NodeId]) {
         match &self.decision_tree {
-            // `anyOf` with one branch leaves `allOf` to the schema.
-            Some(tree) => [("allOf", &self.all_of), ("anyOf", std::slice::from_ref(tree)), ("oneOf", &[])],
-            None => [("allOf", &self.all_of), ("anyOf", &self.any_of), ("oneOf", &self.one_of)],
+            Some(tree) => (std::slice::from_ref(tree), &[]),
+            None => (&self.any_of, &self.one_of),
         }
     }
 

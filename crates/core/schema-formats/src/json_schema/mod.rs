@@ -1,15 +1,17 @@
 //! JSON Schema, drafts 4 to 2020-12.
 //!
 //! `reader` resolves all references and drafts into one `Graph`. `compare` walks two graphs.
-//! `validator` runs an `evaluation` of a payload, after `cost` has bounded its work.
-//! `unions` makes large unions cheap for both.
+//! `validator` runs an `evaluation` of a payload, for which `unions` makes large unions cheap.
+//! A `pattern` runs in `search` if it has an automaton, and otherwise in `backtracking`.
 
+mod backtracking;
 mod compare;
-mod cost;
 mod equality;
 mod evaluation;
 mod graph;
 mod pattern;
+mod pattern_syntax;
+mod print;
 mod reader;
 mod resources;
 mod search;
@@ -26,7 +28,11 @@ use serde_json::Value;
 
 pub use self::text::json_tree_bytes;
 pub(crate) use self::text::parsed_bytes;
-use self::{cost::Refusal, graph::Graph, resources::Resources};
+use self::{
+    graph::{Graph, ROOT},
+    print::{Style, print},
+    resources::Resources,
+};
 use crate::{
     InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm, arguments::Comparison,
     steps::OutOfSteps,
@@ -34,7 +40,7 @@ use crate::{
 
 #[derive(Debug)]
 pub(crate) struct JsonSchema {
-    /// Without white space, in the received order.
+    /// As received, without white space.
     text: String,
     title: Option<String>,
     graph: Graph,
@@ -42,7 +48,7 @@ pub(crate) struct JsonSchema {
 
 /// Returns the documents in `$ref` that the text does not contain.
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
-    let root = text::parse(text).map_err(InvalidSchema)?;
+    let root = text::parse(&text::quote_non_finite(text)).map_err(InvalidSchema)?;
     Ok(Resources::collect(&root, &[])?.missing_documents())
 }
 
@@ -53,7 +59,7 @@ impl JsonSchema {
         let mut parse = |text: &str| {
             let too_large = |OutOfSteps| "the schema and its references have too many values".to_owned();
             steps.take(text::parsing_steps(text)).map_err(too_large)?;
-            text::parse(text)
+            text::parse(&text::quote_non_finite(text))
         };
         let root = parse(text).map_err(InvalidSchema)?;
         let documents = references.iter().map(|&ReferencedSchema { name, text }| {
@@ -64,7 +70,7 @@ impl JsonSchema {
         let mut graph = reader::read(&Resources::collect(&root, &documents)?)?;
         unions::add_decision_trees(&mut graph);
         Ok(Self {
-            text: text::compact(text),
+            text: text::compact(&text::quote_non_finite(text)),
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
             graph,
         })
@@ -72,8 +78,9 @@ impl JsonSchema {
 
     pub(crate) fn check_new(&self) -> Result<(), InvalidSchema> {
         for node in &self.graph.nodes {
-            for pattern in node.pattern.iter().chain(node.pattern_properties.iter().map(|it| &it.0)) {
-                pattern.check_syntax().map_err(|reason| InvalidSchema(format!("{}: {reason}", node.path)))?;
+            let mut patterns = node.pattern.iter().chain(node.pattern_properties.iter().map(|it| &it.0));
+            if let Some(pattern) = patterns.find(|it| !it.can_run()) {
+                return Err(InvalidSchema(format!("{}: {}", node.path, pattern.describe_failure())));
             }
         }
         Ok(())
@@ -82,12 +89,15 @@ impl JsonSchema {
     pub(crate) fn text(&self, form: TextForm) -> Cow<'_, str> {
         match form {
             TextForm::Indented => text::indent(&self.text).into(),
-            TextForm::Stored | TextForm::Resolved | TextForm::Serialized => self.text.as_str().into(),
+            TextForm::Normalized => print(&self.text, Style::Sorted).into(),
+            TextForm::Stored | TextForm::Resolved | TextForm::Serialized => {
+                print(&self.text, Style::Stored).into()
+            }
         }
     }
 
     pub(crate) fn normal_form(&self) -> Vec<u8> {
-        text::normalize(&self.text).into_bytes()
+        print(&self.text, Style::NormalForm).into_bytes()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -99,20 +109,16 @@ impl JsonSchema {
     }
 
     pub(crate) fn validate(&self, payload: &[u8], steps: &mut Steps) -> Result<(), InvalidPayload> {
-        self.check(utf8(payload)?, steps).map_err(|(Refusal::Invalid(it) | Refusal::Unchecked(it))| it)
+        validator::validate(&self.graph, &self.read(payload, steps)?.1, steps)
     }
 
+    /// Does not validate, because Confluent's deserializers also return an invalid record.
     pub(crate) fn decode(&self, payload: &[u8], steps: &mut Steps) -> Result<String, InvalidPayload> {
-        let json = utf8(payload)?;
-        match self.check(json, steps) {
-            // A pattern that only other validators can run must not hide records from the tools.
-            Ok(()) | Err(Refusal::Unchecked(_)) => Ok(text::compact(json)),
-            Err(Refusal::Invalid(invalid)) => Err(invalid),
-        }
+        Ok(text::compact(self.read(payload, steps)?.0))
     }
 
     pub(crate) fn encode(&self, json: &str, steps: &mut Steps) -> Result<Vec<u8>, InvalidPayload> {
-        self.decode(json.as_bytes(), steps).map(String::into_bytes)
+        self.validate(json.as_bytes(), steps).map(|()| text::compact(json).into_bytes())
     }
 
     pub(crate) fn compare(
@@ -124,16 +130,14 @@ impl JsonSchema {
         compare::compare(&self.graph, &new.graph, comparison, steps)
     }
 
-    fn check(&self, json: &str, steps: &mut Steps) -> Result<(), Refusal> {
+    /// Returns the text and the value of a payload.
+    fn read<'a>(&self, payload: &'a [u8], steps: &mut Steps) -> Result<(&'a str, Value), InvalidPayload> {
+        let json = str::from_utf8(payload)
+            .map_err(|error| InvalidPayload::whole(format!("the payload is not UTF-8: {error}")))?;
         // Unlike those of a schema, the values are not copied again.
-        steps.take(text::parsing_steps(json) / 2)?;
+        let parsing_steps = text::parsing_steps(json) / 2;
+        steps.take(parsing_steps).map_err(|OutOfSteps| validator::too_much_work(&self.graph[ROOT]))?;
         let value = text::check_memory(json).and_then(|()| text::parse(json));
-        let value = value.map_err(|reason| Refusal::Invalid(InvalidPayload::whole(reason)))?;
-        validator::validate(&self.graph, &value, steps)
+        Ok((json, value.map_err(InvalidPayload::whole)?))
     }
-}
-
-fn utf8(payload: &[u8]) -> Result<&str, InvalidPayload> {
-    str::from_utf8(payload)
-        .map_err(|error| InvalidPayload::whole(format!("the payload is not UTF-8: {error}")))
 }

@@ -1,189 +1,123 @@
 //! Regular expressions, with bounds on the cost of compiling and of running them.
 
-use regex_syntax::{
-    ast::ErrorKind,
-    hir::{Class, Hir, HirKind, Look},
-};
+use regex_syntax::hir::{Class, Hir, HirKind, Look};
 
 use super::{
+    backtracking::{BACKTRACKS_MAX, Backtracker, Program},
+    pattern_syntax::{Translation, translate},
     search::{Automaton, Searcher},
     text::quote,
 };
 use crate::steps::{OutOfSteps, Steps};
 
 /// The most units of all patterns of a schema. A unit is about one state of the automaton.
-pub(super) const PATTERN_UNITS_MAX: u64 = 200_000;
+const PATTERN_UNITS_MAX: u64 = 200_000;
 
-/// The most units of one pattern.
+/// The most units of one automaton.
 const UNITS_MAX: u64 = 50_000;
 const BYTES_PER_UNIT: usize = 128;
 const SOURCE_BYTES_MAX: usize = 8192;
 
-const SPACES: &str = r"\t-\r \xA0\x{1680}\x{2000}-\x{200A}\x{2028}\x{2029}\x{202F}\x{205F}\x{3000}\x{FEFF}";
+/// Ignoring case in a large class takes milliseconds.
+const FOLDED_CLASS_UNITS: u64 = 10_000;
 
 #[derive(Debug)]
 pub(super) struct Pattern {
     pub(super) source: String,
-    regex: Result<Box<Automaton>, Fault>,
-    /// The most states that are active at one position of a text.
-    width: u64,
+    /// Has the reason if the pattern cannot run. Only a stored or imported schema has such a one.
+    engine: Result<Engine, String>,
 }
 
 #[derive(Debug)]
-enum Fault {
-    Syntax(String),
-    /// The pattern can be valid, but it cannot run in linear time or within the limits.
-    Unsupported(String),
+enum Engine {
+    Linear {
+        automaton: Box<Automaton>,
+        /// The most states that are active at one position of a text.
+        width: u64,
+    },
+    Backtracking(Box<Backtracker>),
 }
 
 impl Pattern {
-    /// Adds the cost to `units`, and does no more work if they exceed `PATTERN_UNITS_MAX`.
+    /// Adds the cost to `units`, which all patterns of a schema share.
     pub(super) fn compile(source: &str, units: &mut u64) -> Self {
-        let (regex, width) = match build(source, units) {
-            Ok((regex, width)) => (Ok(regex), width),
-            Err(fault) => (Err(fault), 0),
-        };
-        Self { source: source.to_owned(), regex, width }
+        Self { source: source.to_owned(), engine: build(source, units) }
     }
 
-    pub(super) fn check_syntax(&self) -> Result<(), String> {
-        match &self.regex {
-            Err(Fault::Syntax(reason)) => {
-                Err(format!("the pattern {} is invalid: {reason}", quote(&self.source)))
-            }
-            _ => Ok(()),
-        }
+    pub(super) fn can_run(&self) -> bool {
+        self.engine.is_ok()
     }
 
-    /// A pattern that cannot run matches nothing. Take [`steps`](Self::steps) first.
+    /// Whether the pattern matches a part of `text`. Returns `None` if that is unknown.
     pub(super) fn is_match(
         &self,
         text: &str,
         searcher: &mut Searcher,
         steps: &mut Steps,
-    ) -> Result<bool, OutOfSteps> {
-        self.regex.as_ref().map_or(Ok(false), |automaton| searcher.is_match(automaton, text, steps))
+    ) -> Result<Option<bool>, OutOfSteps> {
+        match &self.engine {
+            Ok(Engine::Linear { automaton, width }) => {
+                steps.take(1 + (text.len() as u64 + 1).saturating_mul(*width) / 4)?;
+                searcher.is_match(automaton, text, steps).map(Some)
+            }
+            Ok(Engine::Backtracking(backtracker)) => backtracker.is_match(text, steps),
+            Err(_) => steps.take(1).map(|()| None),
+        }
     }
 
-    /// Returns the reason why the pattern cannot run.
-    pub(super) fn fault(&self) -> Option<String> {
-        let (Fault::Syntax(reason) | Fault::Unsupported(reason)) = self.regex.as_ref().err()?;
-        Some(format!("the pattern {} cannot be checked: {reason}", quote(&self.source)))
-    }
-
-    /// Returns the cost of one search in the worst case.
-    pub(super) fn steps(&self, text: &str) -> u64 {
-        1 + (text.len() as u64 + 1).saturating_mul(self.width) / 4
+    /// Explains why [`is_match`](Self::is_match) has no result.
+    pub(super) fn describe_failure(&self) -> String {
+        let source = quote(&self.source);
+        match &self.engine {
+            Err(reason) => format!("the pattern {source} cannot be used: {reason}"),
+            Ok(_) => format!(
+                "the pattern {source} needs more than {BACKTRACKS_MAX} steps for one string; send a \
+                 shorter string, or simplify the pattern"
+            ),
+        }
     }
 }
 
-fn build(source: &str, units: &mut u64) -> Result<(Box<Automaton>, u64), Fault> {
-    let too_large = || Fault::Unsupported("it is too large".to_owned());
+fn build(source: &str, units: &mut u64) -> Result<Engine, String> {
     let mut take = |count: u64| {
-        *units += count;
-        if *units > PATTERN_UNITS_MAX { Err(too_large()) } else { Ok(()) }
+        let total = Some(units.saturating_add(count)).filter(|it| *it <= PATTERN_UNITS_MAX);
+        *units =
+            total.ok_or("the patterns are too large in total; use fewer, or `maxLength` instead of `{n}`")?;
+        Ok::<_, String>(())
     };
     if source.len() > SOURCE_BYTES_MAX {
-        return Err(too_large());
+        return Err(format!("it has {} bytes; the maximum is {SOURCE_BYTES_MAX}", source.len()));
     }
-    let translated = translate(source)?;
-    let properties = source.matches(r"\p").count() + source.matches(r"\P").count();
-    take(200 + translated.len() as u64 / 2 + 200 * properties as u64)?;
-    let hir = regex_syntax::ParserBuilder::new().nest_limit(48).build().parse(&translated).map_err(fault)?;
+    let Translation { text, markers, ignores_case, .. } = translate(source)?;
+    let properties = (text.matches(r"\p").count() + text.matches(r"\P").count()) as u64;
+    take(200 + text.len() as u64 / 2 + 200 * properties)?;
+    if ignores_case {
+        let escapes = source.split('\\').skip(1);
+        let large = escapes.filter(|it| it.starts_with(['p', 'P', 'u', 'U', 'x', 'D', 'W', 'S'])).count()
+            + source.chars().filter(|it| !it.is_ascii()).count();
+        take(FOLDED_CLASS_UNITS * (large as u64).min(properties + text.matches('[').count() as u64))?;
+    }
+    let hir = regex_syntax::ParserBuilder::new().nest_limit(48).build().parse(&text).map_err(describe)?;
     let size = measure(&hir);
-    if size.units > UNITS_MAX {
-        return Err(too_large());
+    if !markers.is_empty() || size.units > UNITS_MAX {
+        let program = Program::of(&hir, &markers).ok_or("it has an unknown assertion")?;
+        take(program.units)?;
+        return Ok(Engine::Backtracking(Box::new(program.compile().map_err(|error| error.to_string())?)));
     }
     take(size.units)?;
     let bytes = (usize::try_from(size.units).unwrap_or_default() + 32) * BYTES_PER_UNIT;
-    let regex = Box::new(Automaton::compile(&hir, bytes).ok_or_else(too_large)?);
+    let automaton = Box::new(Automaton::compile(&hir, bytes).ok_or("it is too large")?);
     let is_anchored = hir.properties().look_set_prefix().contains(Look::Start);
-    Ok((regex, if is_anchored { size.width } else { size.positions }))
+    Ok(Engine::Linear { automaton, width: if is_anchored { size.width } else { size.positions } })
 }
 
-fn fault(error: regex_syntax::Error) -> Fault {
+/// Omits the text of the pattern, because the error has the translated one.
+fn describe(error: regex_syntax::Error) -> String {
     match error {
-        regex_syntax::Error::Parse(error) => match error.kind() {
-            kind @ (ErrorKind::GroupUnclosed | ErrorKind::GroupUnopened | ErrorKind::ClassUnclosed) => {
-                Fault::Syntax(kind.to_string())
-            }
-            kind => Fault::Unsupported(kind.to_string()),
-        },
-        _ => Fault::Unsupported("it uses an unknown class of characters".to_owned()),
+        regex_syntax::Error::Parse(error) => error.kind().to_string(),
+        regex_syntax::Error::Translate(error) => error.kind().to_string(),
+        _ => "its syntax is invalid".to_owned(),
     }
-}
-
-/// Converts the syntax of ECMA 262 to that of `regex`. Groups do not capture.
-fn translate(source: &str) -> Result<String, Fault> {
-    let unsupported = |what: &str| Fault::Unsupported(format!("it uses {what}"));
-    let mut output = String::new();
-    let mut is_in_class = false;
-    let mut chars = source.chars();
-    while let Some(next) = chars.next() {
-        let rest = chars.as_str();
-        match (next, is_in_class) {
-            ('\\', _) => {
-                output += &translate_escape(&mut chars, is_in_class)
-                    .ok_or_else(|| unsupported("an unknown escape"))?
-            }
-            ('[', false) if rest.starts_with(']') || rest.starts_with("^]") => {
-                output += if rest.starts_with(']') { r"[^\x00-\x{10FFFF}]" } else { "(?s:.)" };
-                chars.find(|&it| it == ']');
-            }
-            ('[', false) | (']', true) => {
-                is_in_class = !is_in_class;
-                output.push(next);
-            }
-            ('[' | '&' | '~', true) => output.extend(['\\', next]),
-            ('-', true) if output.ends_with('-') => output += r"\-",
-            ('(', false) => match rest.strip_prefix('?') {
-                None => output += "(?:",
-                Some(it) if ["=", "!", "<=", "<!"].iter().any(|start| it.starts_with(start)) => {
-                    return Err(unsupported("look-ahead or look-behind"));
-                }
-                Some(it) if it.starts_with('<') || it.starts_with("P<") => {
-                    chars.find(|&it| it == '>');
-                    output += "(?:";
-                }
-                Some(it) => {
-                    let flags = it.split([':', ')']).next().unwrap_or_default();
-                    // Ignoring case in a large class takes milliseconds.
-                    let has_large_classes = || {
-                        !source.is_ascii()
-                            || source
-                                .split('\\')
-                                .skip(1)
-                                .any(|it| it.starts_with(['p', 'P', 'u', 'U', 'x', 'D', 'W', 'S']))
-                    };
-                    if flags.contains(|it| !"ims".contains(it))
-                        || (flags.contains('i') && has_large_classes())
-                    {
-                        return Err(unsupported("flags"));
-                    }
-                    output.push('(');
-                }
-            },
-            _ => output.push(next),
-        }
-    }
-    Ok(output)
-}
-
-fn translate_escape(chars: &mut std::str::Chars<'_>, is_in_class: bool) -> Option<String> {
-    Some(match chars.next()? {
-        'd' => "[0-9]".to_owned(),
-        'D' => "[^0-9]".to_owned(),
-        'w' => "[0-9A-Z_a-z]".to_owned(),
-        'W' => "[^0-9A-Z_a-z]".to_owned(),
-        's' => format!("[{SPACES}]"),
-        'S' => format!("[^{SPACES}]"),
-        'b' if is_in_class => r"\x08".to_owned(),
-        boundary @ ('b' | 'B') => format!(r"(?-u:\{boundary})"),
-        'c' => format!(r"\x{:02X}", u32::from(chars.next().filter(char::is_ascii_alphabetic)?) % 32),
-        'a' => return None,
-        literal @ ('<' | '>') => literal.to_string(),
-        other => format!(r"\{other}"),
-    })
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -1,12 +1,15 @@
 //! Builds the graph of a schema, and checks the value of each keyword.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use serde_json::{Map, Value};
 
 use super::{
     graph::{Graph, LIMITS, NODE_BYTES, Node, NodeId, ROOT, Types, float, value_key},
-    pattern::{PATTERN_UNITS_MAX, Pattern},
+    pattern::Pattern,
     resources::{Draft, Place, Resources, address, is_metaschema, split},
     text::{escape, excerpt, parsing_steps, quote},
 };
@@ -54,12 +57,14 @@ struct Reader<'a, 'r> {
     unread: VecDeque<Position<'a>>,
     uses: usize,
     copied_bytes: usize,
+    /// Generators repeat one pattern for each field of a type.
+    patterns: BTreeMap<&'a str, Arc<Pattern>>,
     pattern_units: u64,
 }
 
 pub(super) fn read(resources: &Resources<'_>) -> Result<Graph, InvalidSchema> {
-    let (ids, unread) = Default::default();
-    let mut reader = Reader { resources, ids, unread, uses: 0, copied_bytes: 0, pattern_units: 0 };
+    let (ids, unread, patterns) = Default::default();
+    let mut reader = Reader { resources, ids, unread, uses: 0, copied_bytes: 0, patterns, pattern_units: 0 };
     let mut graph = Graph::default();
     graph.nodes.push(Node::default());
     reader.enqueue(resources.root(), "#".to_owned(), &DynamicScope::new()).map_err(InvalidSchema)?;
@@ -164,15 +169,10 @@ impl<'a> Reader<'a, '_> {
         names.iter().map(|it| self.name(it.as_str().ok_or_else(invalid)?)).collect()
     }
 
-    fn pattern(&mut self, source: &str) -> Result<Pattern, String> {
+    fn pattern(&mut self, source: &'a str) -> Result<Arc<Pattern>, String> {
         self.copy(source.len())?;
-        let pattern = Pattern::compile(source, &mut self.pattern_units);
-        if self.pattern_units > PATTERN_UNITS_MAX {
-            return Err(
-                "the patterns are too large in total; use fewer, or `maxLength` instead of `{n}`".to_owned()
-            );
-        }
-        Ok(pattern)
+        let compile = || Arc::new(Pattern::compile(source, &mut self.pattern_units));
+        Ok(Arc::clone(self.patterns.entry(source).or_insert_with(compile)))
     }
 
     fn read_node(&mut self, at: &Position<'a>) -> Result<Node, String> {
@@ -198,6 +198,12 @@ impl<'a> Reader<'a, '_> {
         node.all_of.extend(self.list(at, "allOf")?);
         node.any_of = self.list(at, "anyOf")?;
         node.one_of = self.list(at, "oneOf")?;
+        if ["anyOf", "oneOf"]
+            .iter()
+            .any(|it| schema.get(it).and_then(Value::as_array).is_some_and(Vec::is_empty))
+        {
+            node.types = Some(Types::NONE);
+        }
         for (keyword, since) in SUBSCHEMAS {
             if let Some(subschema) = schema.get(keyword).filter(|_| at.draft >= since) {
                 node.subschemas.insert(keyword, self.child(at, keyword, subschema)?);
@@ -357,8 +363,8 @@ fn read_limits(schema: &Value, draft: Draft, node: &mut Node) -> Result<(), Stri
                 if keyword == "multipleOf" && float(number) <= 0.0 {
                     return Err(format!("`multipleOf` is {number}; it must be greater than 0"));
                 }
-                if types != Types::NUMBER && (float(number) < 0.0 || float(number).fract() != 0.0) {
-                    return Err(format!("`{keyword}` is {number}; it must be a whole number of at least 0"));
+                if types != Types::NUMBER && float(number).fract() != 0.0 {
+                    return Err(format!("`{keyword}` is {number}; it must be a whole number"));
                 }
                 node.limits.insert(keyword, number.clone());
             }

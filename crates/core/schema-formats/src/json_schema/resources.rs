@@ -132,20 +132,24 @@ impl<'a> Resources<'a> {
         };
         let fragment = percent_decode_str(fragment).decode_utf8_lossy();
         let place = if fragment.is_empty() || fragment.starts_with('/') {
-            fragment.split('/').skip(1).try_fold(
-                Place { schema: resource.root, resource: index },
-                |at, token| {
-                    let child = match at.schema {
-                        Value::Array(items) => items.get(token.parse::<usize>().ok()?),
-                        other => other.get(token.replace("~1", "/").replace("~0", "~")),
-                    };
-                    Some(self.place(child?, at.resource))
-                },
-            )
+            let root = Place { schema: resource.root, resource: index };
+            // Confluent also finds the members of `definitions` under the newer keyword.
+            let older = || self.follow(root, &format!("/definitions/{}", fragment.strip_prefix("/$defs/")?));
+            self.follow(root, &fragment).or_else(older)
         } else {
             resource.anchors.get(&*fragment).map(|&schema| Place { schema, resource: index })
         };
         place.ok_or_else(|| format!("the target of the reference {} does not exist", quote(reference)))
+    }
+
+    fn follow(&self, root: Place<'a>, pointer: &str) -> Option<Place<'a>> {
+        pointer.split('/').skip(1).try_fold(root, |at, token| {
+            let child = match at.schema {
+                Value::Array(items) => items.get(token.parse::<usize>().ok()?),
+                other => other.get(token.replace("~1", "/").replace("~0", "~")),
+            };
+            Some(self.place(child?, at.resource))
+        })
     }
 
     fn find_document(&self, name: &str, from: usize) -> Option<usize> {

@@ -1,6 +1,6 @@
 //! Reads and prints JSON. The printers work on tokens, so that numbers keep all their digits.
 
-use std::{collections::BTreeMap, iter::Peekable};
+use std::borrow::Cow;
 
 use serde_json::Value;
 
@@ -87,7 +87,7 @@ pub(super) fn parsing_steps(text: &str) -> u64 {
 }
 
 /// Splits valid JSON into strings, other literals and punctuation.
-fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         rest = rest.trim_ascii_start();
         let mut bytes = rest.bytes();
@@ -136,35 +136,13 @@ pub(super) fn indent(text: &str) -> String {
     output
 }
 
-/// Prints valid JSON with sorted keys and with one spelling of each string.
-pub(super) fn normalize(text: &str) -> String {
-    normalize_value(&mut tokens(text).filter(|token| !matches!(*token, "," | ":")).peekable())
-}
-
-fn normalize_value<'a>(tokens: &mut Peekable<impl Iterator<Item = &'a str>>) -> String {
-    let has_more =
-        |tokens: &mut Peekable<_>, end| tokens.next_if_eq(&end).is_none() && tokens.peek().is_some();
-    match tokens.next().unwrap_or_default() {
-        "{" => {
-            let mut members = BTreeMap::new();
-            while has_more(tokens, "}") {
-                members.insert(normalize_value(tokens), normalize_value(tokens));
-            }
-            let members: Vec<_> = members.into_iter().map(|(key, value)| format!("{key}:{value}")).collect();
-            format!("{{{}}}", members.join(","))
-        }
-        "[" => {
-            let mut items = Vec::new();
-            while has_more(tokens, "]") {
-                items.push(normalize_value(tokens));
-            }
-            format!("[{}]", items.join(","))
-        }
-        token if token.contains('\\') => {
-            serde_json::from_str(token).map_or_else(|_| token.to_owned(), |it| Value::String(it).to_string())
-        }
-        token => token.to_owned(),
+/// Turns the numbers that JSON lacks into strings, as Confluent does. Python writes them.
+pub(super) fn quote_non_finite(text: &str) -> Cow<'_, str> {
+    let is_non_finite = |token| matches!(token, "NaN" | "Infinity" | "-Infinity");
+    if !(text.contains("NaN") || text.contains("Infinity")) || !tokens(text).any(is_non_finite) {
+        return text.into();
     }
+    tokens(text).flat_map(|it| if is_non_finite(it) { ["\"", it, "\""] } else { [" ", it, ""] }).collect()
 }
 
 /// Shortens a text for a message.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::graph::{Graph, NODE_BYTES, Node, NodeId, TagTest, Types, value_key};
+use super::graph::{Graph, NODE_BYTES, Node, NodeId, Types, value_key};
 
 /// Smaller unions are cheaper without a tree.
 const BRANCHES_MIN: usize = 8;
@@ -141,7 +141,7 @@ impl Tree<'_> {
         let has_tag = Node { types: Some(Types::OBJECT), required, names_steps: 2, ..Node::default() };
         // A value without the tag can match any number of branches.
         let outcomes = (self.add_level(branches), self.add_union(branches));
-        self.add_test(has_tag, None, outcomes)
+        self.add_test(has_tag, outcomes)
     }
 
     fn add_level(&mut self, branches: &[TaggedBranch]) -> NodeId {
@@ -156,7 +156,7 @@ impl Tree<'_> {
         let values = self.add(Node { values: Some(values.collect()), values_steps, ..Node::default() });
         let is_first = Node { properties: [(self.tag.clone(), values)].into(), ..Node::default() };
         let outcomes = (self.add_level(first), self.add_level(second));
-        self.add_test(is_first, Some(texts), outcomes)
+        self.add_test(is_first, outcomes)
     }
 
     fn add_union(&mut self, branches: &[TaggedBranch]) -> NodeId {
@@ -166,15 +166,9 @@ impl Tree<'_> {
         self.add(node)
     }
 
-    fn add_test(
-        &mut self,
-        condition: Node,
-        values: Option<BTreeSet<String>>,
-        (then, otherwise): (NodeId, NodeId),
-    ) -> NodeId {
+    fn add_test(&mut self, condition: Node, (then, otherwise): (NodeId, NodeId)) -> NodeId {
         let subschemas = [("if", self.add(condition)), ("then", then), ("else", otherwise)].into();
-        let tag_test = Some(Box::new(TagTest { tag: self.tag.clone(), values }));
-        self.add(Node { subschemas, tag_test, ..Node::default() })
+        self.add(Node { subschemas, ..Node::default() })
     }
 
     fn add(&mut self, node: Node) -> NodeId {

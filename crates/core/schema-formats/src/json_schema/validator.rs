@@ -6,22 +6,44 @@
 use serde_json::{Number, Value};
 
 use super::{
-    cost::{self, Refusal},
-    evaluation::{Evaluation, Violation},
+    evaluation::{DEPTH_MAX, Doubt, Evaluation, Violation},
     graph::{Graph, Node, NodeId, ROOT, Types, value_key},
-    search::Searcher,
     text::{excerpt, quote},
 };
-use crate::{InvalidPayload, Steps, steps::OutOfSteps};
+use crate::{InvalidPayload, Steps};
 
-pub(super) fn validate(graph: &Graph, value: &Value, steps: &mut Steps) -> Result<(), Refusal> {
-    let mut searcher = Searcher::default();
-    cost::charge(graph, ROOT, value, &mut searcher, steps)?;
-    let is_valid = Evaluation { graph, searcher, steps }.accepts(ROOT, value);
+pub(super) fn too_much_work(node: &Node) -> InvalidPayload {
+    InvalidPayload::whole(format!(
+        "the validation needs too much work at {}; send smaller records, or simplify the schema",
+        node.path
+    ))
+}
+
+/// Also refuses a value whose verdict depends on a keyword that cannot be checked.
+pub(super) fn validate(graph: &Graph, value: &Value, steps: &mut Steps) -> Result<(), InvalidPayload> {
+    let mut evaluation = Evaluation::new(graph, steps);
+    let is_accepted = evaluation.accepts(ROOT, value);
+    let (doubt, exhausted_at) = (evaluation.doubt, evaluation.exhausted_at);
+    drop(evaluation);
     if steps.is_exhausted() {
-        return Err(OutOfSteps.into());
+        return Err(too_much_work(exhausted_at.unwrap_or(&graph[ROOT])));
     }
-    if is_valid { Ok(()) } else { Err(Refusal::Invalid(explain(graph, value, steps))) }
+    if !is_accepted {
+        // A long search for the cause must leave steps for the rest of the batch.
+        let granted = steps.left() / 2;
+        let mut part = steps.at_most(granted);
+        let invalid = explain(graph, value, &mut part);
+        *steps = steps.at_most(steps.left() - (granted - part.left()));
+        return Err(invalid);
+    }
+    let (node, reason) = match doubt {
+        None => return Ok(()),
+        Some(Doubt::Pattern(node, pattern)) => (node, pattern.describe_failure()),
+        Some(Doubt::Depth(node)) => {
+            (node, format!("it needs more than {DEPTH_MAX} subschemas inside each other"))
+        }
+    };
+    Err(InvalidPayload::whole(format!("the payload cannot be checked at {}: {reason}", node.path)))
 }
 
 /// Follows the first violation down to the keyword that causes it, as far as the steps allow.
@@ -55,7 +77,7 @@ fn explain<'a>(graph: &'a Graph, mut value: &'a Value, steps: &mut Steps) -> Inv
     }
 }
 
-/// Returns `None` if the search is too expensive. The rest of a batch then keeps its steps.
+/// Returns `None` if the search is too expensive.
 fn find_violation<'a>(
     graph: &'a Graph,
     id: NodeId,
@@ -65,11 +87,7 @@ fn find_violation<'a>(
     if !graph.resolved(id).types().contains(Types::of(value)) {
         return Some(Violation::Type);
     }
-    let mut left = steps.clone();
-    let mut searcher = Searcher::default();
-    cost::charge(graph, id, value, &mut searcher, &mut left).ok()?;
-    *steps = left;
-    let verdict = Evaluation { graph, searcher, steps }.check(id, value, &mut []);
+    let verdict = Evaluation::new(graph, steps).check(id, value, &mut []);
     verdict.err().filter(|_| !steps.is_exhausted())
 }
 

@@ -105,6 +105,26 @@ pub(super) fn exists(name: &str) -> bool {
     declarations(name).is_some() || GoogleFileResolver::new().open_file(name).is_ok()
 }
 
+/// Returns the path of the file that declares a type with this full name.
+pub(super) fn file_with(type_name: &str) -> Option<String> {
+    let (package, name) = type_name.trim_start_matches('.').rsplit_once('.')?;
+    if package == "google.protobuf" {
+        let file = match name {
+            "Any" | "Duration" | "Empty" | "Timestamp" => &name.to_ascii_lowercase(),
+            "FieldMask" => "field_mask",
+            "Struct" | "Value" | "ListValue" | "NullValue" => "struct",
+            _ if name.ends_with("Value") => "wrappers",
+            _ if name.ends_with("Options") => "descriptor",
+            _ => return None,
+        };
+        return Some(format!("google/protobuf/{file}.proto"));
+    }
+    let (directory, declaration) = (package.replace('.', "/"), format!(" {name} {{"));
+    let mut files =
+        FILES.iter().filter(|(path, _)| path.rsplit_once('/').is_some_and(|it| it.0 == directory));
+    files.find(|(_, text)| text.contains(&declaration)).map(|(path, _)| format!("{path}.proto"))
+}
+
 pub(super) fn open(name: &str) -> Option<Source> {
     let Some((path, declarations)) = declarations(name) else {
         return GoogleFileResolver::new().open_file(name).ok().map(|file| Source::of(file.into()));
@@ -125,14 +145,14 @@ fn declarations(name: &str) -> Option<(&'static str, &'static str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protobuf::ProtobufSchema;
+    use crate::protobuf::{Numbering, ProtobufSchema};
 
     /// rp#8699
     #[test]
     fn each_built_in_file_can_be_imported() {
         let imports: String = FILES.iter().map(|(path, _)| format!("import \"{path}.proto\";\n")).collect();
         let text = format!("{imports} message M {{ optional confluent.type.Decimal price = 1; }}");
-        ProtobufSchema::parse(&text, &[], usize::MAX).unwrap();
+        ProtobufSchema::parse(&text, &[], Numbering::AsDeclared, usize::MAX).unwrap();
         assert_eq!(crate::protobuf::imports(&text).unwrap(), [""; 0]);
     }
 }

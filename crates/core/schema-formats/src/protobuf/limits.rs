@@ -35,6 +35,9 @@ const BYTES_PER_WORK: usize = 256;
 /// The work for one declaration, without that for its tokens.
 const DECLARATION_WORK: usize = 8;
 
+/// The work for finding a long name from a deep scope.
+const SEARCH_WORK: usize = 32;
+
 /// Counts the work that the libraries will do for all files of one schema.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Budget {
@@ -93,6 +96,10 @@ impl Budget {
         Self { bytes_max, ..Self::default() }
     }
 
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.total > WORK_MAX || self.linear * BYTES_PER_WORK > self.bytes_max
+    }
+
     fn spend(&mut self, work: usize) -> Result<(), String> {
         self.linear = self.linear.saturating_add(work);
         let searches = [
@@ -103,11 +110,11 @@ impl Budget {
         self.total = searches.iter().fold(self.linear, |sum, (count, length, per_unit)| {
             sum.saturating_add(count * length / per_unit)
         });
-        if self.total <= WORK_MAX {
-            if self.linear * BYTES_PER_WORK > self.bytes_max {
-                return Err(InvalidSchema::exceeds_memory(self.bytes_max).0);
-            }
+        if !self.is_exhausted() {
             return Ok(());
+        }
+        if self.total <= WORK_MAX {
+            return Err(InvalidSchema::exceeds_memory(self.bytes_max).0);
         }
         Err("the schema and its imports are too complex; the maximum is about 40,000 fields, or fewer with \
              many options, ranges or long names. Remove the declarations that records do not use"
@@ -138,6 +145,11 @@ impl Budget {
             work = work.saturating_add(weight.saturating_mul(copies));
         }
         self.spend(work)
+    }
+
+    /// Counts the names of extensions that normalization searches in each scope.
+    pub(super) fn check_option_names(&mut self, text: &str) -> Result<(), String> {
+        self.spend(SEARCH_WORK * tokens(text).filter(|token| matches!(*token, b"(" | b"[")).count())
     }
 
     /// Two bytes can declare a message, which takes hundreds of bytes when it is decoded.
@@ -349,7 +361,7 @@ impl Budget {
     }
 }
 
-fn check_length(name: &str) -> Result<(), String> {
+pub(super) fn check_length(name: &str) -> Result<(), String> {
     if name.len() <= NAME_BYTES_MAX {
         return Ok(());
     }

@@ -14,6 +14,7 @@ use super::{
     limits::Budget,
     qualified,
     source::{self, Source},
+    syntax,
 };
 use crate::ReferencedSchema;
 
@@ -21,7 +22,9 @@ use crate::ReferencedSchema;
 const MAIN: &str = "";
 
 /// The name in `format=serialized`. Clients need one, and it is not part of a schema.
-const SERIALIZED_NAME: &str = "default";
+pub(super) const SERIALIZED_NAME: &str = "default";
+
+const UNKNOWN_IMPORT: &str = "the import";
 
 /// A file whose names and options are resolved.
 #[derive(Debug)]
@@ -29,58 +32,111 @@ pub(super) struct Linked {
     pub(super) file: FileDescriptor,
     /// The syntax and the imports as declared. In `file`, the imports include the indirect ones.
     pub(super) header: FileDescriptorProto,
-    pub(super) protoc_indexes: BTreeMap<String, usize>,
+    pub(super) rules: Rules,
     /// All work of the linker, in the units of [`Budget`].
     pub(super) work: usize,
 }
 
+/// The rules by which files are linked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rules {
+    Protoc,
+    /// Each file is linked without the options and imports that Confluent does not check.
+    Confluent,
+}
+
+/// Links a file and its imports, by the rules of `protoc` if it follows them.
+pub(super) fn link(
+    text: &str,
+    references: &[ReferencedSchema<'_>],
+    bytes_max: usize,
+) -> Result<Linked, String> {
+    let mut strict = Linker::new(references, Rules::Protoc, bytes_max);
+    let refusal = match strict.link(text) {
+        Err(refusal) if !strict.budget.is_exhausted() => refusal,
+        linked => return linked,
+    };
+    let work = strict.budget.total;
+    drop(strict);
+    match Linker::new(references, Rules::Confluent, bytes_max).link(text) {
+        Ok(linked) => Ok(Linked { work: work + linked.work, ..linked }),
+        // Only the lines in the first error are those of the user's text.
+        Err(error) if error.contains("line ") || error == refusal => Err(refusal),
+        Err(error) if refusal.starts_with(UNKNOWN_IMPORT) => Err(format!("{error}, and {refusal}")),
+        Err(error) => Err(error),
+    }
+}
+
 #[derive(Debug)]
-pub(super) struct Linker<'a> {
+struct Linker<'a> {
     references: BTreeMap<&'a str, &'a str>,
+    rules: Rules,
     /// The imported files.
     pool: DescriptorPool,
     budget: Budget,
-    /// The sum of the budgets of all calls.
-    work: usize,
     /// For each file in the pool, the positions in `names` of itself and of all its public imports.
     exports: BTreeMap<String, BTreeSet<usize>>,
     names: Vec<String>,
 }
 
 impl<'a> Linker<'a> {
-    pub(super) fn new(references: &[ReferencedSchema<'a>], bytes_max: usize) -> Self {
+    fn new(references: &[ReferencedSchema<'a>], rules: Rules, bytes_max: usize) -> Self {
         // `prost-reflect` panics if the messages for options differ from the standard ones.
         let usable = references.iter().filter(|it| it.name != MAIN && it.name != builtin::DESCRIPTOR);
         Self {
             references: usable.map(|it| (it.name, it.text)).collect_tree(),
+            rules,
             pool: DescriptorPool::new(),
             budget: Budget::new(bytes_max),
-            work: 0,
             exports: BTreeMap::new(),
             names: Vec::new(),
         }
     }
 
-    /// Links the schema's own file. A second call reuses the imports.
-    pub(super) fn link(&mut self, text: &str) -> Result<Linked, String> {
-        // The second call only reads the printed form of a descriptor that was within the budget.
-        self.budget = Budget::new(self.budget.bytes_max);
-        let mut source = Source::read(text, &mut self.budget)?;
+    fn link(&mut self, text: &str) -> Result<Linked, String> {
+        let mut source = self.read(MAIN, text)?;
         if self.budget.redefines_options {
             // Some clients register their copy of `descriptor.proto`.
             source.remove_options();
         }
         self.load(&source.file.dependency)?;
-        let mut pool = self.pool.clone();
-        add(&mut pool, MAIN, &source, self.visible(&source.file.dependency))?;
-        let file = pool.get_file_by_name(MAIN).ok_or("the schema has no file")?;
+        self.add(MAIN, &source)?;
+        let file = self.pool.get_file_by_name(MAIN).ok_or("the schema has no file")?;
         let header = FileDescriptorProto {
             public_dependency: source.file.public_dependency.clone(),
             weak_dependency: source.file.weak_dependency.clone(),
             ..header(SERIALIZED_NAME, &source.file, source.file.dependency.clone())
         };
-        self.work += self.budget.total;
-        Ok(Linked { file, header, protoc_indexes: source.protoc_indexes, work: self.work })
+        Ok(Linked { file, header, rules: self.rules, work: self.budget.total })
+    }
+
+    fn read(&mut self, name: &str, text: &str) -> Result<Source, String> {
+        if self.rules == Rules::Protoc {
+            return Source::read(text, &mut self.budget);
+        }
+        if source::is_descriptor(text) {
+            // Its names become parts of a text, so they must be valid.
+            Source::read(text, &mut Budget::new(self.budget.bytes_max))?;
+        }
+        self.budget.check_text(text)?;
+        if name == MAIN {
+            self.budget.check_option_names(text)?;
+        }
+        let exists = |import: &str| self.references.contains_key(import) || builtin::exists(import);
+        let all_references = self.references.keys().copied().filter(|_| name == MAIN);
+        Source::read(&syntax::File::read(text)?.simplified(exists, all_references)?, &mut self.budget)
+    }
+
+    fn add(&mut self, name: &str, source: &Source) -> Result<(), String> {
+        let encoded = source.received.clone().unwrap_or_else(|| source.file.encode_to_vec());
+        let mut header = header(name, &source.file, self.visible(&source.file.dependency));
+        if header.syntax.is_some()
+            && (self.rules == Rules::Confluent || must_be_linked_as_proto2(&source.file))
+        {
+            header.syntax = Some("proto2".to_owned());
+        }
+        let encoded = source::with_header(&encoded, &header)?;
+        self.pool.decode_file_descriptor_proto(encoded.as_slice()).map_err(|it| describe(&it, &source.file))
     }
 
     /// Adds files to the pool, each after its imports.
@@ -98,8 +154,7 @@ impl<'a> Linker<'a> {
             }
             let Some((name, source)) = open.pop() else { return Ok(()) };
             let file = &source.file;
-            let visible = self.visible(&file.dependency);
-            add(&mut self.pool, &name, &source, visible).map_err(|error| format!("in `{name}`: {error}"))?;
+            self.add(&name, &source).map_err(|error| format!("in `{name}`: {error}"))?;
             let public = file.public_dependency.iter().filter_map(|at| file.dependency.get(*at as usize));
             let mut exports = self.exported_by(public);
             exports.insert(self.names.len());
@@ -109,17 +164,15 @@ impl<'a> Linker<'a> {
     }
 
     fn open(&mut self, name: &str) -> Result<Source, String> {
-        let Some(text) = self.references.get(name) else {
+        let Some(&text) = self.references.get(name) else {
             let mut source = builtin::open(name).ok_or_else(|| {
-                format!(
-                    "the import `{name}` is unknown; register that file and add a reference with this name"
-                )
+                format!("{UNKNOWN_IMPORT} `{name}` is unknown; register that file and add a reference with this name")
             })?;
             // The numbers of its extensions must not be used again.
             self.budget.check_file(&mut source.file, false)?;
             return Ok(source);
         };
-        let source = Source::read(text, &mut self.budget).map_err(|error| format!("in `{name}`: {error}"))?;
+        let source = self.read(name, text).map_err(|error| format!("in `{name}`: {error}"))?;
         if self.budget.redefines_options {
             return Err(format!("`{name}` declares Protobuf's options; import `{}`", builtin::DESCRIPTOR));
         }
@@ -142,16 +195,6 @@ impl<'a> Linker<'a> {
 fn header(name: &str, file: &FileDescriptorProto, dependency: Vec<String>) -> FileDescriptorProto {
     let syntax = file.syntax.clone().filter(|syntax| syntax == "proto3");
     FileDescriptorProto { name: Some(name.to_owned()), dependency, syntax, ..FileDescriptorProto::default() }
-}
-
-fn add(pool: &mut DescriptorPool, name: &str, source: &Source, imports: Vec<String>) -> Result<(), String> {
-    let encoded = source.received.clone().unwrap_or_else(|| source.file.encode_to_vec());
-    let mut header = header(name, &source.file, imports);
-    if header.syntax.is_some() && must_be_linked_as_proto2(&source.file) {
-        header.syntax = Some("proto2".to_owned());
-    }
-    let encoded = source::with_header(&encoded, &header)?;
-    pool.decode_file_descriptor_proto(encoded.as_slice()).map_err(|error| describe(&error, &source.file))
 }
 
 /// Whether a file declares proto3. In a pool, only such a file has the field `syntax`, but its
@@ -203,22 +246,5 @@ impl Linked {
     /// Returns the encoded `FileDescriptorProto`.
     pub(super) fn descriptor(&self) -> Result<Vec<u8>, String> {
         source::with_header(&self.file.encode_to_vec(), &self.header)
-    }
-
-    /// Describes a field or an enum value with a reserved name. `prost-reflect` only checks
-    /// numbers.
-    pub(super) fn used_reserved_name(&self) -> Option<String> {
-        let pool = self.file.parent_pool();
-        let in_messages = pool.all_messages().filter(|it| it.parent_file() == self.file).find_map(|it| {
-            it.reserved_names()
-                .find_map(|name| it.get_field_by_name(name))
-                .map(|it| it.full_name().to_owned())
-        });
-        let in_enums = pool.all_enums().filter(|it| it.parent_file() == self.file).find_map(|it| {
-            it.reserved_names()
-                .find_map(|name| it.get_value_by_name(name))
-                .map(|it| it.full_name().to_owned())
-        });
-        in_messages.or(in_enums).map(|name| format!("{name}: the name is reserved; use another name"))
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! `protox` parses a text, and `prost-reflect` resolves its names and options. Their descriptors
 //! are large, so they are dropped after parsing. Payloads and comparisons use the compact `model`.
+//! `syntax` produces the text that the registry stores.
 
+mod aliases;
 mod builtin;
 mod compare;
 mod decode;
@@ -11,11 +13,12 @@ mod indexes;
 mod limits;
 mod link;
 mod model;
+mod normal_form;
 mod options;
-mod print;
 mod reads;
 mod schema;
 mod source;
+mod syntax;
 #[cfg(test)]
 mod tests;
 mod validate;
@@ -23,6 +26,8 @@ mod visit;
 mod well_known;
 mod wire;
 
+pub(crate) use indexes::Numbering;
+pub use schema::with_map_entries;
 pub(crate) use schema::{ProtobufSchema, imports};
 
 /// Appends a name to a scope, which is empty for a file without a package.

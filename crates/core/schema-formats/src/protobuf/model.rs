@@ -11,6 +11,7 @@ use prost_reflect::{
 };
 
 use super::{
+    aliases::original,
     builtin,
     link::is_proto3,
     options::default_literal,
@@ -144,23 +145,27 @@ impl Model {
         let mut enums: BTreeMap<_, _> = BTreeMap::new();
         let mut pending: Vec<_> = pool.all_messages().filter(|it| !is_standard(it.parent_file())).collect();
         enums.extend(
-            pool.all_enums().filter(|it| it.parent_file() == *file).map(|it| (it.full_name().to_owned(), it)),
+            pool.all_enums()
+                .filter(|it| it.parent_file() == *file)
+                .map(|it| (original(it.full_name()).into_owned(), it)),
         );
         while let Some(message) = pending.pop() {
-            if messages.insert(message.full_name().to_owned(), message.clone()).is_some() {
+            if messages.insert(original(message.full_name()).into_owned(), message.clone()).is_some() {
                 continue;
             }
             for kind in message.fields().map(|it| it.kind()).chain(message.extensions().map(|it| it.kind())) {
                 match kind {
                     prost_reflect::Kind::Message(used) => pending.push(used),
-                    prost_reflect::Kind::Enum(used) => drop(enums.insert(used.full_name().to_owned(), used)),
+                    prost_reflect::Kind::Enum(used) => {
+                        drop(enums.insert(original(used.full_name()).into_owned(), used))
+                    }
                     _ => {}
                 }
             }
         }
         let names = Names { messages: messages.keys().collect(), enums: enums.keys().collect() };
         let mut model = Self {
-            package: file.package_name().to_owned(),
+            package: original(file.package_name()).into_owned(),
             messages: messages.values().map(|it| Message::of(it, file, &names)).collect(),
             enums: enums.values().map(|it| Enum::of(it, file)).collect(),
         };
@@ -256,7 +261,7 @@ struct Names<'a> {
 }
 
 fn local_start(package: &str) -> usize {
-    if package.is_empty() { 0 } else { package.len() + 1 }
+    if package.is_empty() { 0 } else { original(package).len() + 1 }
 }
 
 fn positions_by<'a, T>(items: &'a [T], name: impl Fn(&'a T) -> &'a str) -> Vec<usize> {
@@ -292,7 +297,7 @@ impl Message {
             }
         }
         Self {
-            full_name: message.full_name().to_owned(),
+            full_name: original(message.full_name()).into_owned(),
             local_start: local_start(message.package_name()),
             is_own: message.parent_file() == *own,
             is_map_entry: message.is_map_entry(),
@@ -341,8 +346,12 @@ impl Field {
         is_proto3: bool,
         names: &Names<'_>,
     ) -> Self {
-        let position =
-            |names: &[&String], name: &str| names.partition_point(|candidate| candidate.as_str() < name);
+        let position = |names: &[&String], alias: &str| {
+            let name = original(alias);
+            names.partition_point(|candidate| candidate.as_str() < name.as_ref())
+        };
+        // Without presence, zero would be omitted although it is not the default.
+        let has_other_default = kind.as_enum().is_some_and(|it| it.default_value().number() != 0);
         let kind = match kind {
             prost_reflect::Kind::Enum(it) => Kind::Enum(EnumId(position(&names.enums, it.full_name()))),
             prost_reflect::Kind::Message(it) => {
@@ -372,6 +381,7 @@ impl Field {
             is_proto3,
             has_presence: match label {
                 Label::Repeated => false,
+                Label::Implicit if has_other_default => true,
                 Label::Implicit => oneof.is_some() || matches!(kind, Kind::Message(_) | Kind::Group(_)),
                 Label::Optional | Label::Required(_) => true,
             },
@@ -448,11 +458,12 @@ impl Kind {
 impl Enum {
     fn of(declared: &EnumDescriptor, own: &FileDescriptor) -> Self {
         let values = declared.enum_descriptor_proto().value.iter();
-        let mut values: Vec<_> = values.map(|value| (value.number(), value.name().to_owned())).collect();
+        let mut values: Vec<_> =
+            values.map(|value| (value.number(), original(value.name()).into_owned())).collect();
         let default = values.first().map_or(0, |(number, _)| *number);
         values.sort_by_key(|(number, _)| *number);
         Self {
-            full_name: declared.full_name().to_owned(),
+            full_name: original(declared.full_name()).into_owned(),
             local_start: local_start(declared.package_name()),
             is_own: declared.parent_file() == *own,
             by_name: positions_by(&values, |(_, name)| name),

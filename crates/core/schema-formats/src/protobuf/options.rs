@@ -130,7 +130,7 @@ pub(super) fn default_literal(field: &FieldDescriptorProto) -> Option<String> {
 }
 
 /// Reads the escapes of C. `prost-reflect` has already checked them.
-fn unescape(mut rest: &[u8]) -> Vec<u8> {
+pub(super) fn unescape(mut rest: &[u8]) -> Vec<u8> {
     let number = |digits: &[u8], radix| {
         str::from_utf8(digits).ok().and_then(|digits| u8::from_str_radix(digits, radix).ok()).unwrap_or(0)
     };

@@ -3,18 +3,19 @@
 use std::borrow::Cow;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use common::schemas::{SCHEMA_BYTES_MAX, SchemaFinding};
+use common::schemas::SchemaFinding;
+use prost::Message as _;
+use prost_reflect::prost_types::FileDescriptorProto;
 
 use super::{
     builtin, compare, decode, encode,
-    indexes::{self, MessageTree},
+    indexes::{CountsEntries, MessageTree, Numbering},
     limits::Budget,
-    link::{Linked, Linker},
+    link::{Rules, link},
     model::{Message, Model},
-    print::{self, Style},
-    reads,
-    source::{self, Source},
-    validate,
+    normal_form, reads,
+    source::{Source, descriptor_bytes, is_descriptor},
+    syntax, validate,
 };
 use crate::{
     InvalidPayload, InvalidSchema, ReferencedSchema, Steps, TextForm, arguments::Comparison,
@@ -24,70 +25,94 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ProtobufSchema {
     text: String,
-    /// Only for a text that is a single line.
-    indented: Option<String>,
+    pub(crate) hashed_text: Option<String>,
     descriptor: Vec<u8>,
     normal_form: String,
     /// A fault that only new schemas must not have.
     flaw: Option<String>,
     model: Model,
     tree: MessageTree,
+    counts_entries: CountsEntries,
     /// In units of about 1 µs.
     pub(crate) parsing_work: usize,
 }
 
 pub(crate) fn imports(text: &str) -> Result<Vec<String>, InvalidSchema> {
-    let mut names = Source::read(text, &mut Budget::new(usize::MAX)).map_err(InvalidSchema)?.file.dependency;
+    let mut budget = Budget::new(usize::MAX);
+    let mut names = match Source::read(text, &mut budget) {
+        Ok(source) => source.file.dependency,
+        Err(refusal) if budget.is_exhausted() || is_descriptor(text) => return Err(InvalidSchema(refusal)),
+        Err(refusal) => syntax::File::read(text).map_err(|_| InvalidSchema(refusal))?.into_imports(),
+    };
     names.retain(|name| !builtin::exists(name));
     Ok(names)
+}
+
+/// Returns a stored Protobuf text with a declared entry for each `map<>`, or `None` without maps.
+/// If the text came from a descriptor, Confluent's registry prints and hashes this one.
+pub fn with_map_entries(text: &str) -> Option<String> {
+    Budget::new(usize::MAX).check_text(Some(text).filter(|text| text.contains("map<"))?).ok()?;
+    syntax::File::read(text).and_then(syntax::File::print_with_entries).ok()
 }
 
 impl ProtobufSchema {
     pub(crate) fn parse(
         text: &str,
         references: &[ReferencedSchema<'_>],
+        numbering: Numbering,
         bytes_max: usize,
     ) -> Result<Self, InvalidSchema> {
-        Self::build(text, references, bytes_max).map_err(InvalidSchema)
+        Self::build(text, references, numbering, bytes_max).map_err(InvalidSchema)
     }
 
-    fn build(text: &str, references: &[ReferencedSchema<'_>], bytes_max: usize) -> Result<Self, String> {
-        let mut linker = Linker::new(references, bytes_max);
-        let linked = linker.link(text)?;
-        if !source::is_descriptor(text) {
-            return Self::of(text.to_owned(), &linked);
+    fn build(
+        received: &str,
+        references: &[ReferencedSchema<'_>],
+        numbering: Numbering,
+        bytes_max: usize,
+    ) -> Result<Self, String> {
+        let linked = link(received, references, bytes_max)?;
+        let print = |numbering| match (syntax::File::read(received)?, numbering) {
+            (file, Numbering::AsDeclared) if is_descriptor(received) => file.print_descriptor(),
+            (file, Numbering::AsDeclared) => file.print_text(),
+            (file, Numbering::Normalized) => file.normalize(linked.file.parent_pool()).print_text(),
+        };
+        let mut normal_form = normal_form::of(&linked, numbering)?;
+        if linked.rules == Rules::Confluent {
+            // The linked file lacks the options.
+            let (stored, hashed) = print(Numbering::Normalized)?;
+            normal_form.extend(["\n", &hashed.unwrap_or(stored)]);
         }
-        // The registry stores the text. Parsing it now proves that it can be loaded again.
-        let text = print::file(&linked, Style::Text)?;
-        if text.len() > SCHEMA_BYTES_MAX {
-            return Err(format!(
-                "as text, the schema has {} bytes; the maximum is {SCHEMA_BYTES_MAX}",
-                text.len()
-            ));
-        }
-        let printed =
-            linker.link(&text).map_err(|error| format!("the descriptor is invalid as text: {error}"))?;
-        if indexes::declared_names(&linked.file) != indexes::declared_names(&printed.file) {
-            return Err(
-                "no text has the messages in the order of the descriptor; register the text".to_owned()
-            );
-        }
-        Self::of(text, &printed)
-    }
-
-    fn of(text: String, linked: &Linked) -> Result<Self, String> {
+        let ((text, hashed_text), flaw) = match print(numbering) {
+            Ok(printed) => (printed, None),
+            Err(reason) if is_descriptor(received) || numbering == Numbering::Normalized => {
+                return Err(reason);
+            }
+            // The registry may already have this text.
+            Err(reason) => ((received.to_owned(), None), Some(reason)),
+        };
         let model = Model::of(&linked.file);
-        let is_one_line = !text.trim().contains('\n');
         Ok(Self {
-            indented: is_one_line.then(|| print::file(linked, Style::Text)).transpose()?,
             descriptor: linked.descriptor()?,
-            normal_form: print::file(linked, Style::Normal)?,
-            flaw: linked.used_reserved_name(),
-            tree: MessageTree::of(linked, &model),
+            tree: MessageTree::of(&linked, numbering, &model),
+            counts_entries: CountsEntries::of(&linked, || {
+                FileDescriptorProto::decode(descriptor_bytes(received).ok()?.as_slice()).ok()
+            }),
             parsing_work: linked.work,
+            normal_form,
+            flaw,
             model,
             text,
+            hashed_text,
         })
+    }
+
+    pub(crate) fn needs_declared_indexes(&self, client_normalizes: bool) -> bool {
+        match self.counts_entries {
+            CountsEntries::Never => false,
+            CountsEntries::UnlessItNormalizes => !client_normalizes,
+            CountsEntries::Always => true,
+        }
     }
 
     pub(crate) fn check_new(&self) -> Result<(), InvalidSchema> {
@@ -96,9 +121,8 @@ impl ProtobufSchema {
 
     pub(crate) fn text(&self, form: TextForm) -> Cow<'_, str> {
         match form {
-            TextForm::Stored | TextForm::Resolved => Cow::Borrowed(&self.text),
-            TextForm::Indented => Cow::Borrowed(self.indented.as_ref().unwrap_or(&self.text)),
             TextForm::Serialized => Cow::Owned(STANDARD.encode(&self.descriptor)),
+            _ => Cow::Borrowed(&self.text),
         }
     }
 
@@ -107,8 +131,8 @@ impl ProtobufSchema {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let texts = self.text.capacity() + self.indented.as_ref().map_or(0, String::capacity);
-        texts + self.descriptor.capacity() + self.normal_form.capacity() + self.model.memory_bytes()
+        let texts = self.text.capacity() + self.hashed_text.as_ref().map_or(0, String::capacity);
+        texts + self.normal_form.capacity() + self.descriptor.capacity() + self.model.memory_bytes()
     }
 
     pub(crate) fn record_name(&self, indexes: &[usize]) -> Option<String> {

@@ -1,17 +1,18 @@
 //! Reads one file from a text or from a descriptor in base64. Its names are not resolved yet.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use base64::{
     Engine, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
+use common::CollectTree;
 use prost::Message;
-use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto, field_descriptor_proto::Type};
 
 use super::{
     limits::{self, Budget, NO_EDITIONS},
-    qualified,
+    syntax,
     visit::visit_options,
     wire::{Reader, excerpt},
 };
@@ -33,8 +34,6 @@ pub(super) struct Source {
     pub(super) file: FileDescriptorProto,
     /// The bytes of a received descriptor. `file` lacks their custom options.
     pub(super) received: Option<Vec<u8>>,
-    /// For each nested message of a text, its index if the generated map entries stayed in place.
-    pub(super) protoc_indexes: BTreeMap<String, usize>,
 }
 
 /// A text with a declaration has a space, `;` or `{`, so it is never mistaken for base64.
@@ -42,9 +41,17 @@ pub(super) fn is_descriptor(text: &str) -> bool {
     text.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
 }
 
+pub(super) fn descriptor_bytes(text: &str) -> Result<Vec<u8>, String> {
+    BASE64.decode(text.trim()).map_err(|_| not_protobuf(text))
+}
+
+fn not_protobuf(text: &str) -> String {
+    format!("`{}` is neither Protobuf text nor a descriptor in base64", excerpt(text.trim()))
+}
+
 impl Source {
     pub(super) fn of(file: FileDescriptorProto) -> Self {
-        Self { file, received: None, protoc_indexes: BTreeMap::new() }
+        Self { file, received: None }
     }
 
     pub(super) fn read(text: &str, budget: &mut Budget) -> Result<Self, String> {
@@ -52,17 +59,15 @@ impl Source {
             return Err("the schema is empty".to_owned());
         }
         let mut source = if is_descriptor(text) {
-            Self::of_descriptor(text.trim(), budget)?
+            Self::of_descriptor(text, budget)?
         } else {
             Self::of_text(text.trim_start_matches('\u{feff}'), budget)?
         };
         source.file.source_code_info = None;
         budget.check_file(&mut source.file, source.received.is_some())?;
         if source.received.is_none() {
-            let package = source.file.package().to_owned();
-            for message in &mut source.file.message_type {
-                move_map_entries(&package, message, &mut source.protoc_indexes);
-            }
+            let moves_groups = text.contains("group ") && has_confluents_layout(text);
+            source.file.message_type.iter_mut().for_each(|it| move_generated_messages(it, moves_groups));
             import_confluent_options(&mut source.file);
         }
         Ok(source)
@@ -82,10 +87,9 @@ impl Source {
     }
 
     fn of_descriptor(text: &str, budget: &mut Budget) -> Result<Self, String> {
-        let invalid = || format!("`{}` is neither Protobuf text nor a descriptor in base64", excerpt(text));
-        let bytes = BASE64.decode(text).map_err(|_| invalid())?;
+        let bytes = descriptor_bytes(text)?;
         budget.check_descriptor(&bytes)?;
-        let file = FileDescriptorProto::decode(bytes.as_slice()).map_err(|_| invalid())?;
+        let file = FileDescriptorProto::decode(bytes.as_slice()).map_err(|_| not_protobuf(text))?;
         budget.add_custom_option_bytes(bytes.len().saturating_sub(file.encoded_len()))?;
         Ok(Self { received: Some(bytes), ..Self::of(file) })
     }
@@ -108,19 +112,27 @@ pub(super) fn with_header(encoded: &[u8], header: &FileDescriptorProto) -> Resul
     Ok(out)
 }
 
-/// Java counts only the messages that a text declares, so the generated entries go behind them.
-fn move_map_entries(
-    scope: &str,
-    message: &mut DescriptorProto,
-    protoc_indexes: &mut BTreeMap<String, usize>,
-) {
-    let scope = qualified(scope, message.name());
-    for (index, nested) in message.nested_type.iter_mut().enumerate() {
-        protoc_indexes.insert(qualified(&scope, nested.name()), index);
-        move_map_entries(&scope, nested, protoc_indexes);
-    }
+/// Version 0.2.0 stored texts in other layouts and counted their groups. Their records still do.
+fn has_confluents_layout(text: &str) -> bool {
+    // Normalization orders the options of a field differently.
+    let sorted = |text: &str| {
+        let mut bytes = text.as_bytes().to_vec();
+        bytes.sort_unstable();
+        bytes
+    };
+    syntax::File::read(text)
+        .and_then(|file| file.print())
+        .is_ok_and(|printed| sorted(&printed) == sorted(text))
+}
+
+/// Java counts only the messages that a text declares, so groups and generated entries go behind.
+fn move_generated_messages(message: &mut DescriptorProto, moves_groups: bool) {
+    let groups = message.field.iter().filter(|field| moves_groups && field.r#type() == Type::Group);
+    let groups: BTreeSet<_> = groups.map(|field| field.type_name()).collect_tree();
+    message.nested_type.iter_mut().for_each(|nested| move_generated_messages(nested, moves_groups));
     // In a declared entry, the option is still uninterpreted.
-    message.nested_type.sort_by_key(|nested| nested.options.as_ref().is_some_and(|it| it.map_entry()));
+    let is_entry = |nested: &DescriptorProto| nested.options.as_ref().is_some_and(|it| it.map_entry());
+    message.nested_type.sort_by_key(|nested| (is_entry(nested), groups.contains(nested.name())));
 }
 
 /// Accepts Confluent's options without their import, and in packages such as `io.confluent.x`,

@@ -6,7 +6,7 @@ use prost_reflect::prost_types::field_descriptor_proto::Type;
 
 use super::{
     model::{Field, Kind, Label, Message, Model},
-    wire::{Fault, Reader, Value, check_depth},
+    wire::{Fault, Reader, Value, WireType, check_depth},
 };
 use crate::Steps;
 
@@ -54,6 +54,10 @@ fn field_value(
         return Ok(());
     }
     match field.kind {
+        // The text that the registry prints for a descriptor declares a group as a message.
+        Kind::Message(id) if value.wire_type == WireType::Group && !field.is_proto3 => {
+            message(model, model.message(id), value.bytes, depth + 1, steps)
+        }
         _ if value.wire_type != expected => Err(Fault::new(format!(
             "the record has {}, but {} needs {}",
             value.wire_type.describe(),

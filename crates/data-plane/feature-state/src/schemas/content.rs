@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::SchemaId;
+use common::{SchemaGuid, SchemaId};
 use registry::{
     ContextName, ImportProblem, ImportRequest, ImportedSettings, RegistryError, SchemaVersion, Scope, Subject,
 };
@@ -22,14 +22,17 @@ pub struct RegistryContent {
     pub settings: Vec<ImportedSettings>,
     /// The next id of each context, if it is known to be above the ids of `versions`.
     pub next_ids: BTreeMap<ContextName, SchemaId>,
+    /// See [`ImportRequest::retired_guids`]. Only a backup has them.
+    pub retired_guids: BTreeMap<SchemaGuid, SchemaGuid>,
     /// The parts that are not copied.
     pub warnings: Vec<String>,
 }
 
 impl From<ImportRequest> for RegistryContent {
     fn from(request: ImportRequest) -> Self {
-        let mut content = Self { settings: request.settings, next_ids: request.next_ids, ..Self::default() };
-        content.add(request.versions);
+        let ImportRequest { versions, settings, next_ids, retired_guids, .. } = request;
+        let mut content = Self { settings, next_ids, retired_guids, ..Self::default() };
+        content.add(versions);
         content
     }
 }

@@ -5,11 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use backup::{BackupError, BackupTask};
+use common::schemas::SchemaFormat;
 use http::Method;
 use http_api::schemas::paths;
 use registry::{
-    ConfigUpdate, ImportProblem, ImportReport, SchemaRequest, SchemaVersion, Scope, Subject, VersionSelector,
+    ConfigUpdate, ImportProblem, ImportReport, RegisteredSchema, SchemaRequest, SchemaVersion, Scope,
+    Subject, VersionSelector,
 };
+use schema_formats::with_map_entries;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
@@ -43,6 +46,7 @@ pub fn export<'a>(
     dry_run: bool,
 ) -> BackupTask<'a, ImportReport> {
     Box::pin(async move {
+        content.versions.values_mut().for_each(|version| restore_hashed_text(&mut version.schema));
         let existing = target.read_all().await?;
         content.spare_settings_of(&(&existing.subjects() - &content.subjects()));
         let added = content.versions.keys().filter(|key| !existing.versions.contains_key(key)).count();
@@ -50,7 +54,7 @@ pub fn export<'a>(
         if !conflicts.is_empty() {
             return Ok(ImportReport { conflicts, ..ImportReport::default() });
         }
-        let report =
+        let mut report =
             ImportReport { added, unchanged: content.versions.len() - added, ..ImportReport::default() };
         if dry_run {
             return Ok(report);
@@ -58,8 +62,8 @@ pub fn export<'a>(
         for changes in plan(content, &existing).chunk_by(|one, other| one.subject() == other.subject()) {
             change_subject(target, changes).await?;
         }
-        let existing: BTreeMap<_, _> = existing.settings.iter().map(|it| (&it.scope, &it.config)).collect();
-        for settings in content.settings.iter().filter(|it| existing.get(&it.scope) != Some(&&it.config)) {
+        let configs: BTreeMap<_, _> = existing.settings.iter().map(|it| (&it.scope, &it.config)).collect();
+        for settings in content.settings.iter().filter(|it| configs.get(&it.scope) != Some(&&it.config)) {
             let Some(config) = settings.config.as_ref().filter(|it| **it != ConfigUpdate::default()) else {
                 continue;
             };
@@ -71,17 +75,36 @@ pub fn export<'a>(
                     .push(format!("the settings of `{}` are not copied: {failure}", settings.scope));
             }
         }
-        if added > 0 {
-            let copied = target.read_versions().await?.ids();
-            if let Some((_, lost)) = content.versions.iter().find(|(key, it)| copied.get(key) != Some(&it.id))
-            {
-                let reason =
-                    "the target has accepted this version, but has not stored it with this number and id";
-                return Err(BackupError::Request(ImportProblem::new(lost, reason).to_string()));
-            }
-        }
+        let copied = if added > 0 { target.read_versions().await? } else { existing };
+        report.changed_guids = verify(content, &copied)?;
         Ok(report)
     })
+}
+
+/// The target derives the GUID from the text, so it needs the text that this GUID came from.
+fn restore_hashed_text(schema: &mut RegisteredSchema) {
+    if schema.schema_type == SchemaFormat::Protobuf
+        && let Some(text) = with_map_entries(&schema.schema).filter(|text| schema.has_guid_of(text))
+    {
+        schema.schema = text;
+    }
+}
+
+/// Fails if the target lacks a version or its id. Returns the versions whose GUID it lacks.
+fn verify(content: &RegistryContent, copied: &RegistryContent) -> Result<Vec<ImportProblem>, BackupError> {
+    let mut changed = Vec::new();
+    for (key, version) in &content.versions {
+        let Some(copy) = copied.versions.get(key).filter(|copy| copy.id == version.id) else {
+            let reason =
+                "the target has accepted this version, but has not stored it with this number and id";
+            return Err(BackupError::Request(ImportProblem::new(version, reason).to_string()));
+        };
+        if let Some(guid) = version.schema.guid.filter(|guid| Some(*guid) != copy.schema.guid) {
+            let other = copy.schema.guid.map_or_else(|| "no GUID".to_owned(), |it| format!("the GUID {it}"));
+            changed.push(ImportProblem::new(version, format!("the target has {other} in place of {guid}")));
+        }
+    }
+    Ok(changed)
 }
 
 async fn find_conflicts(
@@ -91,6 +114,12 @@ async fn find_conflicts(
 ) -> Result<Vec<ImportProblem>, RegistryFailure> {
     let by_id: BTreeMap<_, _> =
         existing.versions.values().map(|it| ((it.subject.context(), it.id), it)).collect();
+    let settings: BTreeMap<_, _> =
+        existing.settings.iter().filter_map(|it| Some((&it.scope, it.config.as_ref()?.normalize?))).collect();
+    let normalizes = |subject: &Subject| {
+        let mut scopes = std::iter::successors(Some(Scope::Subject(subject.clone())), Scope::parent);
+        scopes.find_map(|scope| settings.get(&scope).copied()) == Some(true)
+    };
     let mut conflicts = Vec::new();
     for (key, version) in &content.versions {
         if let Some(other) = existing.versions.get(key).filter(|other| other.id != version.id) {
@@ -101,9 +130,21 @@ async fn find_conflicts(
         {
             let reason = format!("the target has another schema with this id in `{}`", other.subject);
             conflicts.push(ImportProblem::new(version, reason));
+        } else if !existing.versions.contains_key(key)
+            && declares_map_entry(version)
+            && normalizes(&version.subject)
+        {
+            let reason = "with its setting `normalize`, the target would read the records as other messages; \
+                          turn it off during the export";
+            conflicts.push(ImportProblem::new(version, reason));
         }
     }
     Ok(conflicts)
+}
+
+/// Confluent's registry also normalizes in IMPORT mode, which changes the indexes behind an entry.
+fn declares_map_entry(version: &SchemaVersion) -> bool {
+    version.schema.schema_type == SchemaFormat::Protobuf && version.schema.schema.contains("map_entry")
 }
 
 /// Registries print one schema in different ways, so the target decides if the texts differ.
@@ -160,6 +201,10 @@ async fn change_subject(target: &SchemaRegistry, changes: &[Change<'_>]) -> Resu
     let applied = match set_mode("IMPORT").await {
         Ok(()) => apply(target, changes).await,
         // The mode is unchanged after a refusal, but not necessarily after a lost response.
+        Err(failure) if matches!(failure.status, Some(404 | 405)) => {
+            let reason = format!("the target has no IMPORT mode, so it cannot keep the ids: {failure}");
+            return Err(BackupError::Request(reason));
+        }
         Err(failure) if failure.status.is_some_and(|status| status < 500) => return Err(failure.into()),
         Err(failure) => Err(failure),
     };

@@ -70,7 +70,8 @@ pub fn import<'a>(
         // The ids come first, so that no client takes one of them during the import.
         let next_ids = content.next_ids_after(0);
         if !next_ids.is_empty() {
-            send(target, &ImportRequest { next_ids, ..ImportRequest::default() }).await?;
+            let retired_guids = content.retired_guids.clone();
+            send(target, &ImportRequest { next_ids, retired_guids, ..ImportRequest::default() }).await?;
         }
         for settings in content.settings.chunks(REQUEST_ENTRIES) {
             send(target, &ImportRequest { settings: settings.to_vec(), ..ImportRequest::default() }).await?;

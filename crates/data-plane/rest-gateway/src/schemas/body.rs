@@ -5,7 +5,7 @@ use std::pin::pin;
 use axum::{body::Body, http::Method};
 use bytes::Bytes;
 use http_server::{BodyReader, body_bytes_max};
-use registry::{RegistryCode, RegistryError, SchemaRequest};
+use registry::{InputPlace, RegistryCode, RegistryError, SchemaRequest};
 use runtime::{budget::Reservation, connections::current_client};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
@@ -69,17 +69,23 @@ pub(super) async fn parse_schema(
                 return Err(RegistryError::too_large(message));
             }
         }
-        serde_json::from_slice(body).map_err(|it| invalid(&it))
+        parse_checked(InputPlace::Schema, body)
     };
-    run(request, body, parse).await
+    Ok(SchemaRequest { normalize: request.query.normalize, ..run(request, body, parse).await? })
 }
 
 /// Parses the body of a request that only administrators can send.
 pub(super) async fn parse<T: DeserializeOwned>(
     request: &RegistryRequest,
+    place: InputPlace,
     body: &[u8],
 ) -> Result<T, RegistryError> {
-    run(request, body, || serde_json::from_slice(body).map_err(|it| invalid(&it))).await
+    run(request, body, || parse_checked(place, body)).await
+}
+
+fn parse_checked<T: DeserializeOwned>(place: InputPlace, body: &[u8]) -> Result<T, RegistryError> {
+    let parsed = serde_json::from_slice(body).map_err(|it| invalid(&it))?;
+    place.check_body(body).map(|()| parsed)
 }
 
 async fn run<T>(request: &RegistryRequest, body: &[u8], parse: impl FnOnce() -> T) -> T {

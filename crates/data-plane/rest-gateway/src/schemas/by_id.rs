@@ -7,14 +7,40 @@ use auth::Permissions;
 use axum::{body::Body, response::Response};
 use common::CollectTree;
 use http_api::{routes::registry as rows, schemas::TextForm};
-use registry::{ContextId, RegistryError, SchemaDetails, Scope, SubjectVersion};
+use registry::{
+    ContextId, RegisteredSchema, RegistryError, SchemaDetails, Scope, Subject, SubjectVersion,
+    VersionOfSchema,
+};
 use schemas::CachedSchema;
+use serde::Serialize;
 use settings::services_json::AuthorizationMode;
 
 use super::{
     reply::{Reply, json},
     request::RegistryRequest,
 };
+
+/// The response of a read by id or GUID.
+#[derive(Serialize)]
+struct SchemaResponse<'a> {
+    #[serde(flatten)]
+    version: Option<NamedVersion<'a>>,
+    #[serde(flatten)]
+    schema: RegisteredSchema,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subjects: Option<BTreeSet<&'a Subject>>,
+}
+
+/// The version that has the schema in the subject of the request.
+#[derive(Serialize)]
+struct NamedVersion<'a> {
+    subject: &'a Subject,
+    version: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ts: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    deleted: bool,
+}
 
 /// Returns a schema from the cache of this broker. Each deserializer sends this request.
 pub(super) async fn schema(request: &RegistryRequest) -> Reply {
@@ -24,7 +50,9 @@ pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     let hint = request.hint();
     let checks_references = query.format == TextForm::Resolved && !permissions.is_unlimited();
     let mut cached = cache.get(key, &hint).await?;
-    let needs_owner = query.fetch_max_id || (checks_references && !cached.details.referenced.is_empty());
+    let needs_owner = query.fetch_max_id
+        || query.include_subjects
+        || (checks_references && !cached.details.referenced.is_empty());
     if needs_owner || !holds_on_cached(permissions, &cached, &hint) {
         // The cache can lack the subject that allows the read.
         if needs_owner || context.authorizer.mode() == AuthorizationMode::Enforce {
@@ -43,12 +71,31 @@ pub(super) async fn schema(request: &RegistryRequest) -> Reply {
     if request.is(&rows::GET_TEXT_BY_ID) {
         return Ok(Response::new(Body::from(schema.schema)));
     }
-    // Confluent's JavaScript client expects this response to equal the registered schema.
-    if request.is(&rows::GET_BY_ID) && !query.details {
-        schema.guid = None;
-    }
     schema.max_id = query.fetch_max_id.then_some(details.max_id);
-    Ok(json(&schema))
+    let version = request.is(&rows::GET_BY_ID).then(|| named_version(permissions, &cached, &hint)).flatten();
+    let subjects = query.include_subjects.then(|| {
+        let live = details.versions.iter().filter(|it| !it.deleted).map(|it| &it.subject);
+        live.filter(|subject| permissions.sees_subject(subject)).collect_tree()
+    });
+    Ok(json(&SchemaResponse { version, schema, subjects }))
+}
+
+/// Returns the newest version in the subject of the hint, and prefers a live one.
+fn named_version<'a>(
+    permissions: &Permissions,
+    cached: &'a CachedSchema,
+    hint: &Scope,
+) -> Option<NamedVersion<'a>> {
+    let Scope::Subject(subject) = hint else { return None };
+    let versions = cached.versions_named(subject.name()).map(|(_, version)| version);
+    let VersionOfSchema { subject, version, ts, deleted, .. } =
+        versions.max_by_key(|it| (!it.deleted, it.version))?;
+    permissions.sees_subject(subject).then_some(NamedVersion {
+        subject,
+        version: *version,
+        ts: *ts,
+        deleted: *deleted,
+    })
 }
 
 /// Whether the ACLs allow the read. Checks the subject of the hint first, because thousands of

@@ -5,11 +5,11 @@ use axum::{
     http::{Method, StatusCode},
     response::{IntoResponse as _, Response},
 };
-use common::schemas::RegistryMode;
-use http_api::headers;
+use common::schemas::{RegistryMode, SchemaFormat};
+use http_api::{headers, schemas::TextForm};
 use registry::{
-    ConfigUpdate, ContextName, ModeSetting, RegistryCode, RegistryError, RegistryMirror, Scope,
-    VersionSelector,
+    ConfigChange, ContextName, InputPlace, ModeSetting, RegistryCode, RegistryError, RegistryMirror,
+    SchemaRequest, Scope, Subject, VersionSelector,
 };
 use schemas::Registered;
 
@@ -33,6 +33,9 @@ pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
         permissions.require_subject(Write, &subject)?;
     }
     let mut schema = body::parse_schema(request, body).await?;
+    if schema.schema.trim().is_empty() && schema.references.is_empty() && schema.id.is_none() {
+        copy_latest_schema(request, &subject, &mut schema).await?;
+    }
     request.require_references(&subject, &mut schema.references).await?;
     if is_reader {
         match service.register(&subject, schema.clone(), false, form).await {
@@ -72,6 +75,35 @@ pub(super) async fn register(request: &RegistryRequest, body: &[u8]) -> Reply {
         return Err(RegistryError::new(error.code, message));
     }
     Err(error)
+}
+
+/// Completes a request that only changes the metadata or the rules. The response has the text, so
+/// this needs Read.
+async fn copy_latest_schema(
+    request: &RegistryRequest,
+    subject: &Subject,
+    schema: &mut SchemaRequest,
+) -> Result<(), RegistryError> {
+    let latest = request.service().version(subject, VersionSelector::Latest, false, TextForm::Stored).await;
+    let latest = request.authorize_found(subject, latest).await.map_err(|error| {
+        if !error.is_not_found() {
+            return error;
+        }
+        RegistryError::invalid_schema(format_args!(
+            "subject '{subject}' has no version yet; send the schema as a JSON string in the field `schema`"
+        ))
+    })?;
+    if ![SchemaFormat::default(), latest.schema.schema_type].contains(&schema.schema_type)
+        || !schema.references.is_empty()
+    {
+        return Err(RegistryError::invalid_schema(
+            "another `schemaType` and `references` need the field `schema`",
+        ));
+    }
+    schema.schema = latest.schema.schema;
+    schema.schema_type = latest.schema.schema_type;
+    schema.references = latest.schema.references;
+    Ok(())
 }
 
 fn registered(request: &RegistryRequest, Registered { version, is_new }: Registered) -> Response {
@@ -131,9 +163,9 @@ pub(super) async fn config(request: &RegistryRequest, body: &[u8]) -> Reply {
     let scope = authorized_scope(request)?;
     Ok(match request.parts.method {
         Method::PUT => {
-            let update = ConfigUpdate::from_json(body)?;
-            service.set_config(&scope, update.clone()).await?;
-            json(&update)
+            let change = ConfigChange::from_json(body)?;
+            service.set_config(&scope, change.clone()).await?;
+            json(&change.update)
         }
         Method::DELETE => json(&service.delete_config(&scope).await?),
         _ => {
@@ -160,14 +192,14 @@ pub(super) async fn mode(request: &RegistryRequest, body: &[u8]) -> Reply {
             service.set_mode(&scope, mode, request.query.force).await?;
             mode
         }
-        Method::DELETE => service.delete_mode(&scope).await?,
+        Method::DELETE => service.delete_mode(&scope, request.query.recursive).await?,
         _ => service.mode(&scope, inherits(request)).await?,
     };
     Ok(json(&ModeSetting { mode }))
 }
 
 pub(super) async fn import(request: &RegistryRequest, body: &[u8]) -> Reply {
-    let import = body::parse(request, body).await?;
+    let import = body::parse(request, InputPlace::Import, body).await?;
     Ok(json(&request.service().import(import).await?))
 }
 
@@ -176,7 +208,7 @@ pub(super) async fn mirror(request: &RegistryRequest, body: &[u8]) -> Reply {
     if request.parts.method != Method::PUT {
         return Ok(json(&RegistryMirror { mirror: service.mirror().await? }));
     }
-    let state: RegistryMirror = body::parse(request, body).await?;
+    let state: RegistryMirror = body::parse(request, InputPlace::Mirror, body).await?;
     service.set_mirror(state.mirror.clone()).await?;
     Ok(json(&state))
 }

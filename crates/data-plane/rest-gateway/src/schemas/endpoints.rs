@@ -12,7 +12,7 @@ use axum::{
 use common::{PrincipalName, schemas::SchemaFormat};
 use http_api::{ErrorCode, Problem, headers, route::Route, routes::registry as rows};
 use http_server::{AuditNote, Endpoint, RegistryErrorResponse, endpoint, refuse};
-use registry::{ConfigUpdate, ModeSetting, RegistryCode};
+use registry::{ConfigChange, ModeSetting, RegistryCode};
 use serde_json::json;
 use settings::services_json::AuthorizationMode;
 
@@ -29,7 +29,7 @@ use crate::context::Context;
 #[derive(Clone, Copy)]
 enum Handler {
     /// The response never changes.
-    Constant(fn() -> Response),
+    Constant(fn(&Context) -> Response),
     /// Each broker responds from its cache.
     Cache,
     Owner(OwnerHandler),
@@ -44,12 +44,14 @@ pub(crate) fn hot_routes() -> Vec<Endpoint<Arc<Context>>> {
             move |State(context): State<Arc<Context>>, request: Request| handle(handler, context, request);
         endpoints.extend(routes.iter().copied().map(|route| endpoint(route, serve)));
     };
-    add(&[&rows::ROOT], Constant(|| json(&json!({}))));
-    add(&[&rows::LIST_ASSOCIATIONS], Constant(|| json(&json!([]))));
+    add(&[&rows::ROOT], Constant(|_| json(&json!({}))));
+    add(&[&rows::LIST_ASSOCIATIONS], Constant(|_| json(&json!([]))));
     add(
         &[&rows::LIST_TYPES],
-        Constant(|| json(&[SchemaFormat::Json, SchemaFormat::Protobuf, SchemaFormat::Avro])),
+        Constant(|_| json(&[SchemaFormat::Json, SchemaFormat::Protobuf, SchemaFormat::Avro])),
     );
+    add(&[&rows::GET_CLUSTER_ID], Constant(cluster_id));
+    add(&[&rows::GET_SERVER_VERSION], Constant(|_| json(&json!({"version": env!("CARGO_PKG_VERSION")}))));
     add(&[&rows::GET_BY_ID, &rows::GET_BY_GUID, &rows::GET_TEXT_BY_ID], Cache);
     add(&[&rows::REGISTER], Owner(|it, body| Box::pin(changes::register(it, body))));
     add(&[&rows::LOOK_UP], Owner(|it, body| Box::pin(reads::look_up(it, body))));
@@ -94,6 +96,12 @@ pub(crate) fn hot_routes() -> Vec<Endpoint<Arc<Context>>> {
     endpoints
 }
 
+/// The registry is a part of the cluster, so both have the same id.
+fn cluster_id(context: &Context) -> Response {
+    let id = context.cluster_id.0.as_str();
+    json(&json!({"scope": {"path": [], "clusters": {"kafka-cluster": id, "schema-registry-cluster": id}}}))
+}
+
 async fn handle(handler: Handler, context: Arc<Context>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let request = match RegistryRequest::new(context, parts).await {
@@ -101,7 +109,7 @@ async fn handle(handler: Handler, context: Arc<Context>, request: Request) -> Re
         Err(error) => return RegistryErrorResponse(error).into_response(),
     };
     let reply = match handler {
-        Handler::Constant(respond) => Ok(respond()),
+        Handler::Constant(respond) => Ok(respond(&request.context)),
         Handler::Cache => by_id::schema(&request).await,
         Handler::Owner(handler) => Box::pin(send_to_owner(&request, body, handler)).await,
     };
@@ -152,10 +160,16 @@ fn describe_change(request: &RegistryRequest, body: &[u8], note: &AuditNote) {
     if request.query.permanent {
         note.add("permanent", true);
     }
+    if request.query.recursive {
+        note.add("recursive", true);
+    }
     if (request.is(&rows::SET_CONFIG) || request.is(&rows::SET_SCOPE_CONFIG))
-        && let Ok(update) = ConfigUpdate::from_json(body)
+        && let Ok(ConfigChange { update, removed }) = ConfigChange::from_json(body)
     {
         note.add("settings", json!(update));
+        if !removed.is_empty() {
+            note.add("removed", json!(removed));
+        }
     }
     if (request.is(&rows::SET_MODE) || request.is(&rows::SET_SCOPE_MODE))
         && let Ok(setting) = ModeSetting::from_json(body)

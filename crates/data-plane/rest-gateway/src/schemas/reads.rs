@@ -20,11 +20,7 @@ use super::{
 
 /// Returns a version with the fields that the request asks for.
 pub(super) fn shown(request: &RegistryRequest, version: SchemaVersion) -> SchemaVersion {
-    if request.query.details {
-        version
-    } else {
-        SchemaVersion { deleted: false, ts: None, user: None, ..version }
-    }
+    if request.query.details { version } else { SchemaVersion { user: None, ..version } }
 }
 
 /// Returns the version with a number or with certain metadata, or its text.
@@ -99,7 +95,7 @@ pub(super) async fn referenced_by(request: &RegistryRequest) -> Reply {
     let subject = request.subject()?;
     let version = request.version()?.unwrap_or(VersionSelector::Latest);
     request.require_version(&subject, Some(version)).await?;
-    let ids = service.referenced_by(&subject, version).await?;
+    let ids = service.referenced_by(&subject, version, request.query.deleted).await?;
     if permissions.is_unlimited()
         || service
             .referring_subjects(&subject, Some(version))
@@ -140,5 +136,8 @@ pub(super) async fn contexts(request: &RegistryRequest) -> Reply {
     let visible = subjects.iter().filter(|subject| request.permissions.sees_subject(subject));
     let mut contexts = BTreeSet::from([ContextName::DEFAULT]);
     contexts.extend(visible.map(|subject| subject.context().clone()));
+    if let Some(prefix) = &request.query.context_prefix {
+        contexts.retain(|context| context.to_string().starts_with(prefix));
+    }
     Ok(json(&request.query.page(contexts)))
 }

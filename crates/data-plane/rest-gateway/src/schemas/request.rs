@@ -8,7 +8,7 @@ use axum::{
     http::request::Parts,
 };
 use common::{SchemaId, schemas::SchemaKey};
-use http_api::{route::Route, schemas::RegistryQuery};
+use http_api::{route::Route, routes::registry as rows, schemas::RegistryQuery};
 use http_server::{RegistryTarget, parse_query, route_of};
 use registry::{ContextName, RegistryCode, RegistryError, Scope, Subject, SubjectPrefix, VersionSelector};
 use schemas::SchemaService;
@@ -35,7 +35,12 @@ impl RegistryRequest {
         let permissions = parts.extensions.get::<Permissions>().map(Permissions::for_request);
         let permissions = permissions
             .ok_or_else(|| RegistryError::new(RegistryCode::INTERNAL, "the request has no user"))?;
-        let query = RegistryQuery::from_pairs(parse_query::<Vec<(String, String)>>(&parts)?)?;
+        // No filter can change an empty list, and serializers need it before their first record.
+        let query = if route_of(&parts.extensions) == Some(&rows::LIST_ASSOCIATIONS) {
+            RegistryQuery::default()
+        } else {
+            RegistryQuery::from_pairs(parse_query::<Vec<(String, String)>>(&parts)?)?
+        };
         let prefix = parts.extensions.get::<RegistryTarget>().and_then(|target| target.context.as_deref());
         // The colon is the only character of a valid context that clients encode.
         let prefix = prefix.map(|name| name.replace("%3A", ":").replace("%3a", ":").parse()).transpose()?;

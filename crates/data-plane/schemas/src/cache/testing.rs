@@ -52,8 +52,14 @@ impl FakeOwner {
         let earlier = state.versions.iter().filter(|(it, _)| it.subject == subject).count();
         let version = i32::try_from(earlier).unwrap() + 1;
         let schema = serde_json::json!({"guid": guid_of(id), "schemaType": schema_type, "schema": text});
-        let version =
-            VersionOfSchema { subject, version, id: SchemaId(id), deleted: false, is_shadowed: false };
+        let version = VersionOfSchema {
+            subject,
+            version,
+            id: SchemaId(id),
+            deleted: false,
+            ts: None,
+            is_shadowed: false,
+        };
         state.versions.push((version, serde_json::from_value(schema).unwrap()));
     }
 

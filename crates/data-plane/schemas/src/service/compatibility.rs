@@ -43,7 +43,7 @@ impl SchemaService {
         request: SchemaRequest,
         warns: bool,
     ) -> Result<CompatibilityReport, RegistryError> {
-        let request = self.parse_request(subject, Arc::new(request)).await?;
+        let request = self.parse_request(subject, Arc::new(request), None).await?;
         let it = Arc::clone(&request);
         let (basis, is_new) = (self.store.read(move |registry| {
             let basis = registry.basis_of_test(&it.subject, &it.draft, against, warns)?;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use common::{PartitionId, schemas::RegistryMode};
 use coordinator_runtime::CoordinatorTopic;
-use registry::{ConfigUpdate, RegistryConfig, RegistryError, RegistryUsage, Scope, Subject, VersionSelector};
+use registry::{ConfigChange, RegistryConfig, RegistryError, RegistryUsage, Scope, Subject, VersionSelector};
 use runtime::{
     blocking,
     budget::{KeyedSemaphore, Turns},
@@ -107,10 +107,10 @@ impl SchemaService {
         self.store.read(move |registry| registry.config(&scope, inherits)).await.map(RegistryConfig::from)
     }
 
-    /// Changes the settings that `update` has.
-    pub async fn set_config(&self, scope: &Scope, update: ConfigUpdate) -> Result<(), RegistryError> {
+    /// Changes the settings that `change` names.
+    pub async fn set_config(&self, scope: &Scope, change: ConfigChange) -> Result<(), RegistryError> {
         let scope = scope.clone();
-        self.store.write(move |registry, _| registry.set_config(&scope, update)).await
+        self.store.write(move |registry, _| registry.set_config(&scope, change)).await
     }
 
     /// Removes the settings of a scope, and returns them.
@@ -136,9 +136,9 @@ impl SchemaService {
         self.store.write(move |registry, _| registry.set_mode(&scope, mode, force)).await
     }
 
-    /// Removes the mode of a scope, and returns it.
-    pub async fn delete_mode(&self, scope: &Scope) -> Result<RegistryMode, RegistryError> {
+    /// Removes the mode of a scope, and returns it. `recursive` includes the subjects of a context.
+    pub async fn delete_mode(&self, scope: &Scope, recursive: bool) -> Result<RegistryMode, RegistryError> {
         let scope = scope.clone();
-        self.store.write(move |registry, _| registry.delete_mode(&scope)).await
+        self.store.write(move |registry, _| registry.delete_mode(&scope, recursive)).await
     }
 }

@@ -51,7 +51,7 @@ fn add_some(prepared: &mut PreparedImport, versions: &[SchemaVersion]) -> usize 
         prepared.add(version, time, |draft| {
             bytes += draft.references.all.iter().map(|it| it.schema.text.bytes()).sum::<usize>();
             // A backup must also be restorable under a lower memory limit.
-            parse_draft(draft, usize::MAX).map(drop).map_err(|error| error.message)
+            parse_draft(draft, false, usize::MAX).map(drop).map_err(|error| error.message)
         });
     }
     versions.len()

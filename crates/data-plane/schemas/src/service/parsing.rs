@@ -22,13 +22,14 @@ pub(super) fn parse(
     text: &SchemaText,
     references: &References,
 ) -> Result<Schema, InvalidSchema> {
-    parse_within(format, text, references, usize::MAX)
+    parse_within(format, text, references, false, usize::MAX)
 }
 
 fn parse_within(
     format: SchemaFormat,
     text: &SchemaText,
     references: &References,
+    normalize: bool,
     bytes_max: usize,
 ) -> Result<Schema, InvalidSchema> {
     let mut texts = Vec::with_capacity(references.all.len());
@@ -41,19 +42,39 @@ fn parse_within(
         texts.push((referenced.name.as_str(), referenced.schema.text.unescape()));
     }
     let referenced: Vec<_> = texts.iter().map(|(name, text)| ReferencedSchema { name, text }).collect();
-    Schema::parse_within(format, &text.unescape(), &referenced, bytes_max)
+    let parse = if normalize { Schema::parse_normalized } else { Schema::parse_within };
+    parse(format, &text.unescape(), &referenced, bytes_max)
 }
 
 /// Parses a draft, and gives it its printed text and its fingerprints.
-pub(super) fn parse_draft(draft: &mut SchemaDraft, bytes_max: usize) -> Result<Schema, RegistryError> {
-    let schema =
-        parse_within(draft.format, &draft.received, &draft.references, bytes_max).map_err(|error| {
+pub(super) fn parse_draft(
+    draft: &mut SchemaDraft,
+    normalize: bool,
+    bytes_max: usize,
+) -> Result<Schema, RegistryError> {
+    let schema = parse_within(draft.format, &draft.received, &draft.references, normalize, bytes_max)
+        .map_err(|error| {
             let advice = advise_on_request(draft.format, &draft.received.unescape());
             RegistryError::invalid_schema(format_args!("{error}{advice}"))
         })?;
-    let text = schema.text(schema_formats::TextForm::Stored);
+    let form =
+        if normalize { schema_formats::TextForm::Normalized } else { schema_formats::TextForm::Stored };
+    let text = schema.text(form);
     draft.set_parsed(&text, &schema.normal_form(), &schema.lookup_forms())?;
+    draft.hashed_text = schema.hashed_text().map(SchemaText::new);
     drop(text);
+    if normalize {
+        // A version with the received text can have other message indexes than this client writes.
+        draft.received = draft.text().clone();
+    }
+    Ok(schema)
+}
+
+/// Parses the text that a draft would store, and gives the draft the fingerprint of that text.
+pub(super) fn parse_printed(draft: &mut SchemaDraft) -> Result<Schema, RegistryError> {
+    let schema = parse(draft.format, draft.text(), &draft.references)
+        .map_err(|error| RegistryError::invalid_schema(format_args!("as the registry prints it, {error}")))?;
+    draft.set_parsed(&draft.text().unescape(), &schema.normal_form(), &schema.lookup_forms())?;
     Ok(schema)
 }
 

@@ -8,8 +8,8 @@ use common::{
 };
 use http_api::schemas::{RegistryQuery, TextForm};
 use registry::{
-    ContextName, Deleted, Registry, RegistryError, SchemaDetails, SchemaVersion, Scope, StoredVersion,
-    Subject, SubjectPrefix, VersionSelector,
+    ContextName, Deleted, Registry, RegistryCode, RegistryError, SchemaDetails, SchemaVersion, Scope,
+    StoredVersion, Subject, SubjectPrefix, VersionSelector,
 };
 use runtime::memory::MemoryShare;
 
@@ -45,7 +45,7 @@ impl SchemaService {
             return Ok(());
         }
         let message = format!("The context {context} is not empty; delete its subjects permanently");
-        Err(RegistryError::not_permitted(message))
+        Err(RegistryError::new(RegistryCode::CONTEXT_NOT_EMPTY, message))
     }
 
     /// Returns the newest version whose metadata has all these properties.
@@ -129,14 +129,16 @@ impl SchemaService {
         Ok(self.compute(print).await)
     }
 
-    /// Returns the ids of the live versions that reference a version directly.
+    /// Returns the ids of the versions that reference a version directly. Soft-deleted ones need
+    /// `deleted`.
     pub async fn referenced_by(
         &self,
         subject: &Subject,
         version: VersionSelector,
+        deleted: bool,
     ) -> Result<Vec<SchemaId>, RegistryError> {
         let subject = subject.clone();
-        self.store.read(move |registry| registry.referenced_by(&subject, version)).await
+        self.store.read(move |registry| registry.referenced_by(&subject, version, deleted)).await
     }
 
     /// Returns the subjects that reference a version, or any version, directly or indirectly.

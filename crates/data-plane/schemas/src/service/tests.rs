@@ -28,7 +28,7 @@ fn parse(registry: &Registry, request: &SchemaRequest) -> (SchemaDraft, Schema) 
     let context = Default::default();
     let references = registry.resolve(&context, &request.references).unwrap();
     let mut draft = SchemaDraft::new(&context, request, references).unwrap();
-    let schema = parse_draft(&mut draft, usize::MAX).unwrap();
+    let schema = parse_draft(&mut draft, false, usize::MAX).unwrap();
     (draft, schema)
 }
 
@@ -114,7 +114,7 @@ fn an_imported_version_that_cannot_be_parsed_fails_the_comparison() {
     let import: ImportRequest = serde_json::from_value(json!({"versions": [version]})).unwrap();
     let mut prepared = registry.prepare_import(&import.versions);
     prepared.add(&import.versions[0], 0, |draft| {
-        parse_draft(draft, usize::MAX).map(drop).map_err(|error| error.message)
+        parse_draft(draft, false, usize::MAX).map(drop).map_err(|error| error.message)
     });
     registry.import(&import, prepared).unwrap().1.into_iter().for_each(|record| registry.apply(record));
     let report = test(&registry, &record(&json!({"type": "int"})), false);

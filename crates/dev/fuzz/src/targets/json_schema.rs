@@ -34,6 +34,10 @@ fn seeds() -> Vec<Vec<u8>> {
         r##"{"$schema":"https://json-schema.org/draft/2020-12/schema","$dynamicAnchor":"n","patternProperties":{"^a":{"$dynamicRef":"#n"}}}
 {"$schema":"https://json-schema.org/draft/2020-12/schema","$id":"urn:b","allOf":[{"$ref":"first"}],"unevaluatedProperties":false,"dependentRequired":{"a":["ab"]}}
 {"a":{"ab":{}},"ab":[]}"##,
+        r#"{"items":{"pattern":"^(?!^[-+.]*$)(?<n>\d+)(?:\.\k<n>|(?<=0)\p{Alnum}{2,})?$"},"default":[1e-07,NaN]}
+{"not":{"items":{"pattern":"(?i)^(?>a|ab)++\Q.\E\Z"}},"patternProperties":{"(":false}}
+["19.19","10ab"]
+{"a":1}"#,
     ];
     texts.iter().map(|text| text.as_bytes().to_vec()).collect()
 }
@@ -64,9 +68,11 @@ fn parse(text: &str, references: &[ReferencedSchema<'_>], fingerprint: &mut Fing
     fingerprint.add(schema_formats::imports(SchemaFormat::Json, text).map(|it| it.len()).ok());
     let schema = Schema::parse(SchemaFormat::Json, text, references).ok()?;
     fingerprint.add(schema.check_new().is_ok());
-    for form in [TextForm::Stored, TextForm::Indented] {
+    let normalized = schema.text(TextForm::Normalized);
+    for form in [TextForm::Stored, TextForm::Normalized, TextForm::Indented] {
+        // Only the numbers in the normal form keep the received spelling.
         let again = Schema::parse(SchemaFormat::Json, &schema.text(form), references);
-        assert_eq!(again.map(|it| it.normal_form()), Ok(schema.normal_form()));
+        assert_eq!(again.as_ref().map(|it| it.text(TextForm::Normalized)), Ok(normalized.clone()));
     }
     Some(schema)
 }
@@ -79,8 +85,8 @@ fn convert(schema: &Schema, payload: &[u8]) -> bool {
     let is_valid = schema.validate(&record, &mut steps()).is_ok();
     let decoded = schema.decode(&record, &mut steps());
     assert!(decoded.is_ok() || !is_valid, "{decoded:?}");
-    if let Ok(json) = decoded {
-        let encoded = schema.encode(SchemaId(1), None, &json, &mut steps()).expect("decoded JSON is valid");
+    if let (true, Ok(json)) = (is_valid, decoded) {
+        let encoded = schema.encode(SchemaId(1), None, &json, &mut steps()).expect("the payload is valid");
         let record = Framed::of(None, &encoded).expect("the prefix is valid");
         assert_eq!(schema.decode(&record, &mut steps()), Ok(json));
     }

@@ -98,12 +98,18 @@ fn run(input: &[u8]) -> u64 {
 
 fn check_schema(text: &str, example: &Schema, json: &str) -> Result<usize, String> {
     let schema = parse(text)?;
-    let stored = parse(&schema.text(TextForm::Stored)).expect("the stored text is valid");
-    assert_eq!(stored.normal_form(), schema.normal_form());
-    // A few valid texts, such as one with NaN as an option, have a descriptor that cannot be
-    // printed.
+    // The registry refuses a schema if it cannot load the printed text.
+    let stored = parse(&schema.text(TextForm::Stored))?;
+    assert_eq!(stored.text(TextForm::Stored), schema.text(TextForm::Stored));
+    // A descriptor loses groups, and the options that only Confluent accepts. Those follow an empty
+    // line in the normal form.
     if let Ok(serialized) = parse(&schema.text(TextForm::Serialized)) {
-        assert_eq!(String::from_utf8(serialized.normal_form()), String::from_utf8(schema.normal_form()));
+        let [old, new] =
+            [&schema, &serialized].map(|it| String::from_utf8(it.normal_form()).expect("it is text"));
+        assert!(old.starts_with(&new) || old.contains("group .") || new.contains("\n\n"), "{old}\n{new}");
+    }
+    if let Ok(normalized) = Schema::parse_normalized(SchemaFormat::Protobuf, text, &[], usize::MAX) {
+        drop(parse(&normalized.text(TextForm::Normalized)));
     }
     let compare = |old| {
         let earlier = [EarlierVersion { version: 1, schema: old }];
@@ -116,7 +122,8 @@ fn check_schema(text: &str, example: &Schema, json: &str) -> Result<usize, Strin
             &mut Steps::for_comparisons(),
         )
     };
-    assert_eq!(compare(&stored).versions, []);
+    // The text of a descriptor declares its groups as messages.
+    assert!(compare(&stored).is_compatible() || !text.contains(['{', ';']));
     let record = encode(example, json)?;
     let framed = Framed::of(None, &record).expect("it has a prefix");
     let reads = schema.check_reads(example, &framed, &mut Steps::for_payloads(record.len())).is_ok();

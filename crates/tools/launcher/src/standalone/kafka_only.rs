@@ -67,7 +67,6 @@ const FIXED: &[(&str, &[&str], &str)] = &[
     ("security.inter.broker.protocol", &["PLAINTEXT"], NO_SECURITY),
     ("transaction.partition.verification.enable", &["true"], "transactional writes are always verified"),
     ("transaction.two.phase.commit.enable", &["false"], "two-phase commit is not supported"),
-    ("unstable.*.versions.enable", &["false"], "the broker has only the stable versions of Kafka's APIs"),
 ];
 
 /// Reason, names.
@@ -94,6 +93,10 @@ const IGNORED: &[(&str, &str)] = &[
          group.coordinator.* group.*.assignment.interval.ms group.*.assignor.offload.enable \
          group.consumer.regex.refresh.interval.ms group.share.initialize.retry.interval.ms share.coordinator.* \
          producer.id.expiration.check.interval.ms transaction.*.cleanup.interval.ms server.max.startup.time.ms",
+    ),
+    (
+        "share and streams groups need no such switch, and clients ask which APIs exist",
+        "unstable.*.versions.enable",
     ),
     (
         "they configure Kafka's metrics; those of this broker are at /metrics",

@@ -191,6 +191,8 @@ fn values_that_kafka_accepts_work_or_are_refused_by_name() {
         let config = translate(text).unwrap();
         assert_eq!(config.start_settings.len() + config.stored_settings.len(), 2, "{text}");
     }
+    translate("KAFKA_GROUP_COORDINATOR_REBALANCE_PROTOCOLS=classic,consumer,streams,share").unwrap();
+    translate("KAFKA_UNSTABLE_API_VERSIONS_ENABLE=true").unwrap();
     for text in [
         "KAFKA_DELETE_TOPIC_ENABLE=false",
         "KAFKA_LOG_CLEANER_ENABLE=false",

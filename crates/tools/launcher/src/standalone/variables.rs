@@ -136,8 +136,13 @@ fn check_remaining(properties: &Properties) -> Result<BTreeMap<&'static str, Vec
         match treatment(name) {
             Treatment::Ignored { why } => ignored.entry(why).or_default().push(origin),
             Treatment::Fixed { values, why } => {
-                if !values.iter().any(|it| it.eq_ignore_ascii_case(&value.replace(' ', ""))) {
-                    return Err(format!("{origin} is `{value}`, but {why}"));
+                // The order of assignors matters, but not that of protocols.
+                let mut items: Vec<_> = value.split(',').map(str::trim).collect();
+                if name.ends_with(".protocols") {
+                    items.sort_by_key(|item| item.to_ascii_lowercase());
+                }
+                if !values.iter().any(|it| it.eq_ignore_ascii_case(&items.join(","))) {
+                    return Err(format!("{origin} is `{value}`, but {why}; remove the setting"));
                 }
             }
         }

@@ -91,6 +91,31 @@ fn referenced_types_are_printed_by_name_unless_they_are_resolved() {
 }
 
 #[test]
+fn inner_types_of_references_are_repeated_unless_that_exceeds_a_limit() {
+    let text = with_field(r#""Inner""#);
+    let stored = |inner: &str| {
+        let reference = with_field(inner).replace("Order", "Outer");
+        let references = [ReferencedSchema { name: "shop.Outer", text: &reference }];
+        let schema = AvroSchema::parse(&text, &references).unwrap();
+        let stored = schema.text(TextForm::Stored).into_owned();
+        assert_eq!(AvroSchema::parse(&stored, &references).unwrap().normal_form(), schema.normal_form());
+        stored
+    };
+    let inner = |doc: &str| format!(r#"{{"type":"fixed","name":"Inner","doc":"{doc}","size":1}}"#);
+    assert_eq!(stored(&inner("d")), with_field(&inner("d")));
+    assert_eq!(stored(&inner(&"d".repeat(common::schemas::SCHEMA_BYTES_MAX))), text);
+}
+
+/// The corpus of the system tests has the texts that Confluent prints.
+#[test]
+fn normalization_drops_a_default_for_a_later_branch_but_keeps_an_invalid_one() {
+    let normalized = |field| AvroSchema::parse_normalized(&with_field(field), &[]).unwrap();
+    let dropped = normalized(r#"["null","int"],"default":1"#);
+    assert_eq!(dropped.normal_form(), parse(&with_field(r#"["null","int"]"#)).normal_form());
+    assert!(normalized(r#"["null","int"],"default":"x""#).check_new().is_err());
+}
+
+#[test]
 fn a_type_can_be_used_before_its_definition() {
     let fixed = r#"{"type":"fixed","name":"F","size":1}"#;
     let fields = |a: &str, b: &str| order(&format!(r#"{{"name":"a","type":{a}}},{{"name":"b","type":{b}}}"#));
@@ -110,7 +135,7 @@ fn errors_name_the_place_and_the_reason() {
         (with_field(r#""Money""#), r#"the type "shop.Money" is not defined"#),
         (with_field(r#"["int","int"]"#), r#"Order.a: a union has two branches of the type "int""#),
         (with_field(r#"[["int"]]"#), "Order.a: a union contains another union"),
-        (with_field(r#"{"type":"Order"}"#), "write its name instead of the object"),
+        (with_field(r#"{"type":"Money"}"#), r#"the type "shop.Money" is not defined"#),
         (with_field(r#"{"type":"fixed","name":"Order","size":1}"#), "two different definitions"),
         (with_field(r#"{"type":"fixed","name":"F","size":-1}"#), r#"fixed "shop.F" needs "size""#),
         (with_field(r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#), "not one of its symbols"),

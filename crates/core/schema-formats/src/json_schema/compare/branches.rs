@@ -1,6 +1,6 @@
-//! Compares `allOf`, `anyOf`, `oneOf` and lists of types, by matching their branches one to one.
+//! Compares `allOf`, `anyOf`, `oneOf` and lists of types, by matching their branches.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{Both, Comparer, Difference, Part, View, keywords::summary, whole};
 use crate::{
@@ -30,7 +30,16 @@ fn shape(graph: &Graph, view: View) -> Shape {
     let targets = |ids: &[usize]| ids.iter().map(|&id| whole(graph.target(id))).collect::<Vec<_>>();
     let part = |part| View { part, ..view };
     let (kind, branches) = match view.part {
-        Part::AnyOf => (Kind::AnyOf, targets(&node.any_of)),
+        Part::AnyOf => {
+            // A repeated type or reference needs no partner of its own.
+            let mut seen = BTreeSet::new();
+            let mut branches = targets(&node.any_of);
+            branches.retain(|it| {
+                let branch = &graph[it.id];
+                seen.insert((branch.types(), &branch.format, (!branch.is_simple()).then_some(it.id)))
+            });
+            (Kind::AnyOf, branches)
+        }
         Part::OneOf => (Kind::OneOf, targets(&node.one_of)),
         Part::Keywords(types) if types == Types::ALL || types.members().count() < 2 => {
             (Kind::Single, vec![view])
@@ -87,7 +96,7 @@ impl<'a> Comparer<'a> {
         }
     }
 
-    /// Each condition of the reader must follow from its own condition of the writer.
+    /// Each condition of the reader must follow from a condition of the writer.
     fn compare_conditions(
         &mut self,
         nodes: Both<&'a Node>,
@@ -96,9 +105,23 @@ impl<'a> Comparer<'a> {
     ) -> Result<(), OutOfSteps> {
         let offered =
             if writer.kind == Kind::AllOf { &writer.branches } else { std::slice::from_ref(&writer.view) };
-        for branch in
-            self.match_branches(&reader.branches, offered, |reader, writer| Both { reader, writer })?
-        {
+        let mut unmatched = Vec::new();
+        let mut used = BTreeSet::new();
+        'readers: for (index, &reader) in reader.branches.iter().enumerate() {
+            for (_, writer) in rotated(offered, index) {
+                if self.try_views(Both { reader, writer })? {
+                    self.require_views(Both { reader, writer })?;
+                    used.insert(writer);
+                    continue 'readers;
+                }
+            }
+            unmatched.push(reader);
+            if self.pass.is_trial || unmatched.len() == super::FINDINGS_MAX {
+                break;
+            }
+        }
+        let unused: Vec<_> = offered.iter().copied().filter(|it| !used.contains(it)).collect();
+        for branch in self.match_branches(&unmatched, &unused, |reader, writer| Both { reader, writer })? {
             self.error(|it| {
                 let forms = Both { reader: Some(branch), writer: None };
                 it.unmatched(nodes, "PRODUCT_TYPE_EXTENDED", forms, "values that fail this condition")

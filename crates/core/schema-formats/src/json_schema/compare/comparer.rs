@@ -181,6 +181,12 @@ impl<'a> Comparer<'a> {
         }
     }
 
+    /// Warns about a harmful change that Confluent does not see. Inside `not`, where the warning
+    /// would be lost, it is an error.
+    pub(super) fn tolerate(&mut self, describe: impl FnOnce(&Self) -> Difference) {
+        if self.is_reversed { self.error(describe) } else { self.warn(describe) }
+    }
+
     fn report(
         &mut self,
         severity: FindingSeverity,

@@ -155,11 +155,10 @@ impl<'a> Comparer<'a> {
                 Some(writer) if !is_upper && reader > writer => "INCREASED",
                 Some(_) => continue,
             };
-            let describe = |it: &Self| {
+            self.error(|it| {
                 let forms = limits.map(|limit| limit.map(ToString::to_string));
                 it.changed(nodes, &format!("{code}_{change}"), keyword, forms, "values beyond this limit")
-            };
-            if keyword.ends_with("Contains") { self.warn(describe) } else { self.error(describe) }
+            });
         }
     }
 
@@ -226,7 +225,7 @@ impl<'a> Comparer<'a> {
         if self.reads(ids)? {
             return Ok(());
         }
-        let is_closing_object = schemas.reader.is_false() && additional == "additionalProperties";
+        let is_object = additional == "additionalProperties";
         let describe = |it: &Self| {
             // Before 2020, the items after a tuple are `additionalItems`.
             let keyword = it.nodes(ids).reader.path.rsplit('/').next().unwrap_or(keyword);
@@ -237,12 +236,12 @@ impl<'a> Comparer<'a> {
             };
             let what = if additional == "items" { "other items" } else { "other properties" };
             let mut difference = it.changed(nodes, &format!("{code}_{change}"), keyword, forms, what);
-            if is_closing_object && !it.is_lenient {
+            if is_object && !it.is_lenient {
                 difference.fix += OR_LENIENT;
             }
             difference
         };
-        if is_closing_object && self.is_lenient {
+        if is_object && self.is_lenient {
             self.warn(describe)
         } else {
             self.error(describe)

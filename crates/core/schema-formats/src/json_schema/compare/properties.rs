@@ -53,8 +53,10 @@ impl<'a> Comparer<'a> {
                     difference.reason += " unless the consumer inserts the default";
                     difference
                 });
-            } else {
+            } else if nodes.reader.properties.contains_key(name) || nodes.writer.is_any() {
                 self.error(|it| describe(it, "REQUIRED_ATTRIBUTE_ADDED"));
+            } else {
+                self.tolerate(|it| describe(it, "REQUIRED_ATTRIBUTE_ADDED"));
             }
         }
     }
@@ -103,8 +105,9 @@ impl<'a> Comparer<'a> {
         let mut ids = Vec::new();
         let mut searcher = Searcher::default();
         for (pattern, id) in &node.pattern_properties {
-            self.steps.take(pattern.steps(name))?;
-            ids.extend(pattern.is_match(name, &mut searcher, self.steps)?.then_some(*id));
+            // An unknown result must not pass as compatible.
+            let is_match = pattern.is_match(name, &mut searcher, self.steps)?.ok_or(OutOfSteps)?;
+            ids.extend(is_match.then_some(*id));
         }
         Ok(ids)
     }
@@ -176,12 +179,18 @@ impl<'a> Comparer<'a> {
             let own = nodes.map(|node| find(node, &pattern.source));
             let covers =
                 Both { reader: own.reader.unwrap_or(rest.reader), writer: own.writer.unwrap_or(rest.writer) };
-            if own.reader.is_some() && own.writer.is_some() {
-                self.require(covers)?;
-            } else if !self.reads(covers)? {
-                let name = format!("pattern {}", quote(&pattern.source));
-                self.error(|it| it.uncovered(own, covers, "PATTERN_PROPERTY", &name));
+            if self.reads(covers)? {
+                continue;
             }
+            let name = format!("pattern {}", quote(&pattern.source));
+            self.tolerate(|it| {
+                let mut difference = it.uncovered(own, covers, "PATTERN_PROPERTY", &name);
+                if own.reader.is_some() && own.writer.is_some() {
+                    difference.code = "PATTERN_PROPERTY_CHANGED".to_owned();
+                    difference.fix += " as in the old schema";
+                }
+                difference
+            });
         }
         Ok(())
     }

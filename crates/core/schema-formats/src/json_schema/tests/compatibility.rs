@@ -87,6 +87,10 @@ fn properties_and_items_depend_on_the_content_model() {
     assert_rules(Strict, "
         'required':['a'] | |
         | 'required':['a'] | REQUIRED_ATTRIBUTE_ADDED
+        'type':'object' | 'required':['a'],'properties':{'a':{}} | REQUIRED_ATTRIBUTE_ADDED
+        'type':'object' | 'required':['a'] | ?REQUIRED_ATTRIBUTE_ADDED
+        'not':{'required':['a']} | 'not':{'required':['b']} | NOT_TYPE_EXTENDED
+        2020,'contains':INT,'minContains':1 | 2020,'contains':INT,'minContains':3 | MIN_CONTAINS_INCREASED
         CLOSED, | 'properties':{'a':{'default':1}},'required':['a'] | ?REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED
         CLOSED, | CLOSED,'properties':{'a':STR} |
         | 'properties':{'a':{'title':'A'}} |
@@ -99,7 +103,8 @@ fn properties_and_items_depend_on_the_content_model() {
         CLOSED,'patternProperties':{'^a':INT} | 'properties':{'ab':INT,'b':STR} |
         CLOSED,'properties':{'ab':INT} | CLOSED,'patternProperties':{'^a':NUM} |
         CLOSED,'properties':{'ab':STR} | 'patternProperties':{'^a':INT} | PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
-        | 'patternProperties':{'^a':INT} | PATTERN_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL
+        | 'patternProperties':{'^a':INT} | ?PATTERN_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL
+        'patternProperties':{'^a':STR} | 'patternProperties':{'^a':INT} | ?PATTERN_PROPERTY_CHANGED
         | CLOSED, | ADDITIONAL_PROPERTIES_REMOVED
         | 'additionalProperties':STR | ADDITIONAL_PROPERTIES_NARROWED
         CLOSED, | 'additionalProperties':STR |
@@ -115,7 +120,7 @@ fn properties_and_items_depend_on_the_content_model() {
 }
 
 #[test]
-fn branches_are_matched_one_to_one() {
+fn each_branch_needs_a_partner() {
     assert_rules(
         Strict,
         "
@@ -135,6 +140,10 @@ fn branches_are_matched_one_to_one() {
         'oneOf':[INT,STR] | 'oneOf':[INT,STR,NUM] | ?ONE_OF_OVERLAPS
         'oneOf':[{'const':1},{'const':2}] | 'oneOf':[{'const':3},{'const':1},{'const':2}] |
         'allOf':[INT,{'maximum':1},{'minimum':0}] | 'allOf':[{'maximum':2},INT] |
+        'allOf':[INT,{'maximum':1}] | 'allOf':[{'maximum':1},INT,{'maximum':1}] |
+        'allOf':[INT,{'maximum':2}] | 'allOf':[INT,INT,{'maximum':1}] | MAXIMUM_DECREASED
+        'type':'integer' | 'allOf':[INT,INT] |
+        'anyOf':[INT,STR,INT] | 'anyOf':[STR,INT] |
         'allOf':[{'not':STR},INT] | 'type':'number' |
         'allOf':[INT,{'maximum':1}] | 'type':'string' | TYPE_CHANGED
         'allOf':[INT,{'maximum':1}] | 'oneOf':[STR,INT] |
@@ -155,6 +164,8 @@ fn the_lenient_policy_allows_optional_properties_and_closing() {
         | 'properties':{'a':STR},'required':['a'] | REQUIRED_ATTRIBUTE_ADDED
         CLOSED,'properties':{'a':STR} | CLOSED, | ?PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL
         | CLOSED, | ?ADDITIONAL_PROPERTIES_REMOVED
+        | 'additionalProperties':INT | ?ADDITIONAL_PROPERTIES_NARROWED
+        'additionalProperties':STR | 'additionalProperties':INT | TYPE_CHANGED
         'properties':{'a':STR} | 'properties':{'a':INT} | TYPE_CHANGED",
     );
 }
@@ -179,6 +190,7 @@ fn the_fix_for_an_optional_property_names_closed_objects_and_lenient() {
 fn each_fix_speaks_about_the_new_schema_and_works() {
     let closed = "'additionalProperties':false";
     let a = "'properties':{'a':{'type':'null'}}";
+    let required_a = &format!("{a},'required':['a']");
     let closed_a = &format!("{closed},'properties':{{'a':{{}}}}");
     for (level, old, new, fix, fixed) in [
         (Backward, "'maximum':5", "'maximum':3", "set 'maximum' to 5", "'maximum':5"),
@@ -187,8 +199,8 @@ fn each_fix_speaks_about_the_new_schema_and_works() {
         (Forward, "'type':'integer'", "'type':'number'", "set 'type' to 'integer'", "'type':'integer'"),
         (Backward, "'enum':[1,2]", "'enum':[1,3]", "keep the values [2]", "'enum':[1,2,3]"),
         (Forward, "'enum':[1,2]", "'enum':[1,3]", "remove the values [3]", "'enum':[1]"),
-        (Backward, "", "'required':['a']", "remove 'a' from 'required'", "'required':[]"),
-        (Forward, "'required':['a']", "", "keep 'a' in 'required'", "'required':['a']"),
+        (Backward, a, required_a, "remove 'a' from 'required'", a),
+        (Forward, required_a, a, "keep 'a' in 'required'", required_a),
         (Backward, "", a, "give it the schema {}", "'properties':{'a':{}}"),
         (Forward, a, "", "close the object with 'additionalProperties': false", closed),
         (Backward, closed_a, closed, "open the object by removing 'additionalProperties': false", ""),

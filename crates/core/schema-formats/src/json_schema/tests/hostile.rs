@@ -26,7 +26,7 @@ fn exponential_and_quadratic_validations_run_out_of_steps() {
     for (schema, payload) in [
         (chain(60, "{'allOf':[NEXT,NEXT]}", "{}"), "1".to_owned()),
         (chain(60, "{'anyOf':[NEXT,NEXT]}", "false"), "1".to_owned()),
-        ("{'anyOf':[{'items':{'$ref':'#'}},{'items':{'$ref':'#'}}]}".to_owned(), nested(60)),
+        ("{'allOf':[{'items':{'$ref':'#'}},{'items':{'$ref':'#'}}]}".to_owned(), nested(60)),
         ("{'uniqueItems':true}".to_owned(), format!("[{colliding},{colliding}]")),
         (
             format!("{{'items':{{'enum':[{}]}}}}", join(20_000, |it| it.to_string())),
@@ -52,6 +52,23 @@ fn deep_validations_end_before_the_stack_does() {
 }
 
 #[test]
+fn only_the_branches_that_decide_take_steps_and_depth() {
+    let nested = format!("{}1{}", "[".repeat(60), "]".repeat(60));
+    for (schema, payload) in [
+        ("{'anyOf':[{'items':{'$ref':'#'}},{'items':{'$ref':'#'}}]}", &*nested),
+        ("{'anyOf':[{'$ref':'#'},{'type':'integer'}]}", "1"),
+        ("{'if':{'type':'string'},'then':{'$ref':'#'}}", "1"),
+    ] {
+        assert_eq!(validate(&parse(schema), payload), Ok(()), "{schema}");
+    }
+    assert_refused(
+        "{'anyOf':[{'$ref':'#'},{'type':'integer'}]}",
+        "null",
+        "cannot be checked at #: it needs more",
+    );
+}
+
+#[test]
 fn large_schemas_are_refused() {
     let properties = |count, schema: &str| {
         format!("{{'properties':{{{}}}}}", join(count, |it| format!("'{it}':{schema}")))
@@ -60,19 +77,12 @@ fn large_schemas_are_refused() {
         (format!("{}{{}}{}", "{'not':".repeat(64), "}".repeat(64)), "more than 64 levels"),
         (properties(10_000, "{}"), "more than 10000 subschemas"),
         (properties(2_000, "{'$id':'a'}"), "more than 2000 subschemas have a URL"),
-        (
-            properties(200, &format!("{{'pattern':'{}'}}", r"\\p{L}".repeat(1001)))
-                .replace(r"\\p{L}\\p{L}", r"\\pL\\pL"),
-            "the patterns are too large",
-        ),
         (chain(65, "NEXT", "{}"), "a chain of more than 64"),
     ] {
         let error = try_parse(&schema, &[]).unwrap_err().0;
         assert!(error.contains(expected), "{error}");
     }
     assert_eq!(validate(&parse(&properties(4_999, "{'$ref':'#'}")), "{'1':{'2':{}}}"), Ok(()));
-    assert_refused("{'pattern':'((a{1000}){1000}){1000}'}", "'a'", "it is too large");
-    assert_refused(r"{'pattern':'(?i)[\\x00-\\x{10FFFF}]'}", "'a'", "it uses flags");
 }
 
 /// sr#3779, ap#1551: recursive schemas overflow the stack.
@@ -83,8 +93,8 @@ fn comparisons_visit_each_pair_once_and_have_a_bounded_stack() {
         codes(&check(&old, &new, Full, Strict))
     };
     assert_eq!(compare(2000, "{'properties':{'a':NEXT,'b':NEXT}}"), "MAXIMUM_DECREASED");
-    assert_eq!(compare(250, "{'anyOf':[NEXT,NEXT]}"), "MAXIMUM_DECREASED");
-    assert_eq!(compare(300, "{'anyOf':[NEXT,NEXT]}"), "COMPARISON_TOO_COMPLEX");
+    assert_eq!(compare(250, "{'oneOf':[NEXT,NEXT]}"), "MAXIMUM_DECREASED");
+    assert_eq!(compare(300, "{'oneOf':[NEXT,NEXT]}"), "COMPARISON_TOO_COMPLEX");
     assert_eq!(compare(300, "{'not':NEXT}"), "COMPARISON_TOO_COMPLEX");
 }
 

@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod hostile;
+mod patterns;
 mod payloads;
 mod texts;
 mod unions;

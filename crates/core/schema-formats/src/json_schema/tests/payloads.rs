@@ -53,7 +53,8 @@ fn decoding_gives_one_line_with_all_digits_that_encoding_accepts() {
     assert_eq!(line, json("{'b':19.90,'a':[12345678901234567890123,' \\n']}"));
     assert_eq!(encode(&schema, &line).unwrap(), framed(&line));
     assert_eq!(encode(&schema, "[]").unwrap_err().to_string(), "$: expected object, found array");
-    assert!(decode(&schema, "[]").is_err());
+    assert_eq!(decode(&schema, "[ ]").unwrap(), "[]");
+    assert!(decode(&schema, "[").is_err());
 }
 
 #[test]
@@ -97,33 +98,6 @@ fn each_draft_has_its_own_keywords() {
 }
 
 #[test]
-fn patterns_have_the_meaning_of_ecma_262() {
-    for (pattern, valid, invalid) in [
-        (r"^\\d\\w\\s$", "1a ", "١a "),
-        (r"^[[&~\\d]\\/\\<(?<n>a)\\cI$", r"[/<a\t", r"]/<a\t"),
-        (r"^\\p{L}{1,20}\\b[^]", r"éa\n", "1"),
-        (r"(?i)^ab$", "aB", "ac"),
-        (r"^.{1,2000}$", "a", ""),
-        (r"^[\\s\\S]{0,1000}a|[]", "ba", "b"),
-    ] {
-        let schema = parse(&format!("{{'pattern':'{pattern}'}}"));
-        assert_eq!(validate(&schema, &format!("'{valid}'")), Ok(()), "{pattern}");
-        assert!(validate(&schema, &format!("'{invalid}'")).unwrap_err().reason.contains("does not match"));
-    }
-    let schema = parse(r"{'patternProperties':{'\\d':{'minimum':1},'[0-9]':{'maximum':1}}}");
-    assert_eq!([0, 1, 2].map(|it| validate(&schema, &format!("{{'7':{it}}}")).is_ok()), [false, true, false]);
-}
-
-#[test]
-fn a_pattern_that_cannot_run_fails_validation_but_not_registration_or_decoding() {
-    let schema = parse("{'properties':{'a':{'pattern':'^(?!x)'}}}");
-    assert_eq!((schema.check_new(), validate(&schema, "{'b':'y'}")), (Ok(()), Ok(())));
-    let reason = validate(&schema, "{'a':'y'}").unwrap_err().reason;
-    assert_eq!(reason, json("the pattern '^(?!x)' cannot be checked: it uses look-ahead or look-behind"));
-    assert_eq!(decode(&schema, "{'a': 'y'}").unwrap(), json("{'a':'y'}"));
-}
-
-#[test]
 fn ordinary_payloads_of_one_mebibyte_have_enough_steps() {
     let order = format!(
         "{{{ID},'mail':'a.b@example.com','state':'new','lines':[{{'price':1.5}},{{'price':2}}],'event':null}}"
@@ -148,6 +122,7 @@ fn each_keyword_accepts_and_refuses_values() {
         ("'exclusiveMinimum':1,'exclusiveMaximum':2", "[1.5]", "[1,2]"),
         ("'multipleOf':1.5", "[0,-4.5]", "[4]"),
         ("'minLength':2,'maxLength':2", "['éé',7]", "['é','abc']"),
+        ("'minLength':-1,'maxItems':-1", "['']", "[[]]"),
         ("'minItems':1,'maxItems':1", "[[1],{}]", "[[],[1,2]]"),
         ("'minProperties':1,'maxProperties':1", "[{'a':1},[]]", "[{},{'a':1,'b':1}]"),
         ("'enum':[1,{'a':[2]}]", "[1.0,{'a':[2.0]}]", "[true,{'a':[2,2]},{'b':[2]}]"),

@@ -40,11 +40,21 @@ fn schemas_that_need_too_much_work_are_refused() {
         &format!("package {}; message M {{ {fields} }}", "p".repeat(100_000)),
         "the maximum is 512",
     );
-    assert_refused(&format!("message M {{ {fields} {} }}", "reserved 1 to max;".repeat(5000)), "overlaps");
+    assert_refused(&format!("message M {{ {fields} {} }}", "extensions 1 to max;".repeat(5000)), "overlaps");
+    parse(&format!("message M {{ {fields} {} }}", "reserved 1 to max;".repeat(5000)));
     let ranges = numbered(5000, |n| format!("{n},"));
     let options = "a = 1,".repeat(5000);
     assert_refused(&format!("message M {{ extensions {ranges} 9999 [{options} b = 1]; }}"), "too complex");
     assert_refused(&STANDARD.encode([34, 0].repeat(300_000)), "too complex");
+}
+
+#[test]
+fn options_that_are_not_linked_count_as_work() {
+    let copied =
+        format!("message M {{ extensions {} 9999 [{} b = 1]; }}", "1,".repeat(5000), "a = 1,".repeat(5000));
+    assert_refused(&format!("option x = '\n/*'; {copied}"), "line 1");
+    assert_refused(&format!("option (1{}) = 1;", ".1".repeat(100_000)), "line 1");
+    assert!(parse_with(&format!("package 1; {}", "option (a) = 1;".repeat(30_000)), &[]).is_err());
 }
 
 #[test]
@@ -87,9 +97,6 @@ fn declarations_that_make_the_library_panic_are_refused() {
         assert_refused(&changed(&|field| field.default_value = Some(default.to_owned())), "is invalid");
     }
     assert_refused(&changed(&|field| field.name = Some("b = 1; }".to_owned())), "not a valid name");
-    let own_group =
-        |field: &mut FieldDescriptorProto| (field.r#type, field.type_name) = (Some(10), Some(".M".into()));
-    assert_refused(&changed(&own_group), "a group must be declared next to its field");
 }
 
 #[test]

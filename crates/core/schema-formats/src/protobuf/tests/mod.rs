@@ -4,10 +4,14 @@ mod compatibility;
 mod hostile;
 mod payloads;
 mod schemas;
+mod texts;
 
-use common::schemas::SchemaFormat;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use common::{SchemaId, schemas::SchemaFormat};
+use prost::Message;
+use prost_reflect::prost_types::FileDescriptorProto;
 
-use crate::{InvalidSchema, ReferencedSchema, Schema};
+use crate::{Framed, InvalidSchema, ReferencedSchema, Schema, TextForm, framing::prefix};
 
 fn parse_with(text: &str, references: &[(&str, &str)]) -> Result<Schema, InvalidSchema> {
     let references: Vec<_> = references.iter().map(|&(name, text)| ReferencedSchema { name, text }).collect();
@@ -32,6 +36,15 @@ fn proto3(declarations: &str) -> Schema {
 fn assert_refused(text: &str, expected: &str) {
     let error = parse_with(text, &[]).map(drop).unwrap_err().0;
     assert!(error.contains(expected), "{error}");
+}
+
+fn descriptor(schema: &Schema) -> FileDescriptorProto {
+    let bytes = STANDARD.decode(schema.text(TextForm::Serialized).as_bytes()).unwrap();
+    FileDescriptorProto::decode(bytes.as_slice()).unwrap()
+}
+
+fn name_at(schema: &Schema, indexes: &[usize]) -> Option<String> {
+    schema.record_name(&Framed::of(None, &prefix(SchemaId(1), Some(indexes))).unwrap())
 }
 
 /// Adds the prefix for the first message.

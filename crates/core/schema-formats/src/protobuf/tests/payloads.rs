@@ -2,7 +2,7 @@
 
 use common::SchemaId;
 
-use super::{assert_refused, parse, parse_with, proto3, proto3_text, record};
+use super::{parse, proto3, record};
 use crate::{Framed, Schema, Steps, TextForm};
 
 fn steps() -> Steps {
@@ -51,11 +51,8 @@ fn fields_of_proto3_can_differ_only_in_case_and_underscores() {
     assert!(from_descriptor.text(TextForm::Stored).starts_with(r#"syntax = "proto3";"#));
     assert_eq!(from_descriptor.normal_form(), schema.normal_form());
 
-    assert_refused(&proto3_text("message M { int32 a_b = 1; int32 aB = 2; }"), "conflicts with field");
-    assert!(
-        parse_with(&proto3_text("message M { int32 id = 1; int32 _id = 2; enum E { A = 1; } }"), &[])
-            .is_err()
-    );
+    let same_json_name = proto3("message M { int32 a_b = 1; int32 aB = 2; }");
+    assert_eq!(decode(&same_json_name, &record(&[0x08, 1, 0x10, 2])).unwrap(), r#"{"a_b":1,"aB":2}"#);
 }
 
 #[test]

@@ -5,17 +5,8 @@ use common::{SchemaId, schemas::SchemaFormat};
 use prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;
 
-use super::{assert_refused, parse, parse_with, proto3, proto3_text};
-use crate::{Framed, Schema, Steps, TextForm, framing::prefix, imports};
-
-fn descriptor(schema: &Schema) -> FileDescriptorProto {
-    let bytes = STANDARD.decode(schema.text(TextForm::Serialized).as_bytes()).unwrap();
-    FileDescriptorProto::decode(bytes.as_slice()).unwrap()
-}
-
-fn name_at(schema: &Schema, indexes: &[usize]) -> Option<String> {
-    schema.record_name(&Framed::of(None, &prefix(SchemaId(1), Some(indexes))).unwrap())
-}
+use super::{assert_refused, descriptor, name_at, parse, parse_with, proto3, proto3_text};
+use crate::{Steps, TextForm, imports, with_map_entries};
 
 /// ka#742, ka#1060
 #[test]
@@ -23,7 +14,6 @@ fn a_descriptor_is_stored_as_text_and_a_text_is_served_as_a_descriptor() {
     let text = "// An order.\nsyntax = \"proto3\"; package shop; import \"google/type/money.proto\";
         message Order { optional string id = 1; map<string, google.type.Money> taxes = 2 [deprecated = true]; }";
     let of_text = parse(text);
-    assert_eq!(of_text.text(TextForm::Stored), text);
     let file = descriptor(&of_text);
     assert_eq!(
         (file.name(), file.dependency.as_slice()),
@@ -33,21 +23,13 @@ fn a_descriptor_is_stored_as_text_and_a_text_is_served_as_a_descriptor() {
 
     let renamed = FileDescriptorProto { name: Some("shop/order.proto".to_owned()), ..file };
     let of_descriptor = parse(&STANDARD.encode(renamed.encode_to_vec()));
-    assert_eq!(
-        of_descriptor.text(TextForm::Stored).lines().collect::<Vec<_>>(),
-        [
-            "syntax = \"proto3\";",
-            "package shop;",
-            "import \"google/type/money.proto\";",
-            "",
-            "message Order {",
-            "  optional string id = 1;",
-            "  map<string, .google.type.Money> taxes = 2 [deprecated = true];",
-            "}",
-        ]
-    );
+    let stored = of_descriptor.text(TextForm::Stored);
+    assert!(stored.contains("  map<string, .google.type.Money> taxes = 2 ["), "Go cannot parse an entry");
+    let hashed = with_map_entries(&stored).unwrap();
+    assert!(hashed.contains("  repeated .shop.Order.TaxesEntry taxes = 2 ["), "{hashed}");
+    assert_eq!(parse(&hashed).normal_form(), of_text.normal_form());
+    assert_eq!(descriptor(&parse(&stored)), descriptor(&of_descriptor));
     assert_eq!(of_descriptor.normal_form(), of_text.normal_form());
-    assert_eq!(descriptor(&of_descriptor), descriptor(&of_text));
 }
 
 /// Registries store the hash of this form.
@@ -142,8 +124,8 @@ fn references_can_be_text_or_descriptors_and_export_public_imports() {
     ];
     let text = |import| proto3_text(&format!("import \"{import}\"; message M {{ base.Id id = 1; }}"));
     assert_eq!(descriptor(&parse_with(&text("b.proto"), &references).unwrap()).dependency, ["b.proto"]);
-    let error = parse_with(&text("private.proto"), &references).unwrap_err();
-    assert_eq!(error.0, "M.id: name 'base.Id' is not defined");
+    let indirect = parse_with(&text("private.proto"), &references).unwrap();
+    assert!(descriptor(&indirect).dependency.contains(&"base.proto".to_owned()), "Confluent accepts it");
     assert_eq!(imports(SchemaFormat::Protobuf, &text("b.proto")).unwrap(), ["b.proto"]);
 }
 
@@ -171,15 +153,10 @@ fn errors_name_the_place_and_the_reason() {
     let file = FileDescriptorProto { syntax: Some("editions".to_owned()), ..FileDescriptorProto::default() };
     assert_refused(&STANDARD.encode(file.encode_to_vec()), "editions are not supported");
     assert_refused("syntax = \"proto3\";\nmessage M { int32 x = ; }", "line 2:23: expected");
-    assert_refused("import \"/etc/passwd\";", "invalid");
-    assert_refused("import \"Cargo.toml\";", "the import `Cargo.toml` is unknown");
+    assert_refused(
+        "import 'Cargo.toml'; message M { optional N n = 1; }",
+        "the import `Cargo.toml` is unknown",
+    );
     assert_refused("garbage", "neither Protobuf text nor a descriptor");
     assert_refused(" ", "empty");
-}
-
-#[test]
-fn only_a_new_schema_must_avoid_reserved_names() {
-    let error = proto3("message M { reserved \"x\"; int32 x = 1; }").check_new().unwrap_err();
-    assert_eq!(error.0, "M.x: the name is reserved; use another name");
-    proto3("message M { reserved \"y\"; int32 x = 1; }").check_new().unwrap();
 }

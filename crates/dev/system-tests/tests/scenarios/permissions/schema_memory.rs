@@ -35,7 +35,8 @@ async fn patterns_and_rule_sets_stay_within_the_memory_limit_in_a_cgroup() {
     assert!(refusal.contains("INVALID_RECORD"), "{refusal}");
 
     // As a tree, each of these rule sets takes 4 MiB.
-    let body = json!({"schema": "\"int\"", "ruleSet": {"domainRules": vec![json!({"a": 0}); 6_000]}});
+    let rule = json!({"name": "a", "type": "CEL", "padding": vec![json!({"a": 0}); 6_000]});
+    let body = json!({"schema": "\"int\"", "ruleSet": {"domainRules": [rule]}});
     for number in 0..200 {
         send("POST", &format!("/subjects/rules-{number}/versions"), Some(body.clone()), 200).await;
     }

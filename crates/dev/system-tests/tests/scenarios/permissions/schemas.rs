@@ -223,8 +223,10 @@ async fn responses_name_only_readable_subjects(registry: &Registry) {
         "/schemas/ids/7/subjects",
         "/schemas/ids/7/versions",
         "/api/v1/schemas/ids/7",
+        "/schemas/ids/7?subject=salaries-value&includeSubjects=true",
     ] {
-        let list = registry.expect(OUTSIDER, &format!("GET {path}?limit=1"), None, 200).await;
+        let query = if path.contains('?') { "" } else { "?limit=1" };
+        let list = registry.expect(OUTSIDER, &format!("GET {path}{query}"), None, 200).await;
         assert!(
             list.contains("\"own\"") && !list.contains("-value") && !list.contains("money"),
             "{path}: {list}"
@@ -261,9 +263,12 @@ async fn references_are_authorized_as_resolved(registry: &Registry) {
 
 /// The requests change no schema: the new one is incompatible, and the deletions lack a soft one.
 async fn each_route_needs_its_permission(registry: &Registry) {
-    let mut body = record("Other", "int", None);
-    body["mode"] = json!("READWRITE");
     for route in rows() {
+        let body = match route.path.split('/').nth(1) {
+            Some("subjects" | "compatibility") => record("Other", "int", None),
+            Some("mode") => json!({"mode": "READWRITE"}),
+            _ => json!({}),
+        };
         let method = route.method;
         let path = route.path.split('/').map(|part| match part {
             "{subject}" => PLAIN,
@@ -317,6 +322,8 @@ async fn a_writer_cannot_read_inherited_metadata(registry: &Registry) {
     registry.send(Sender::Administrator, &line, Some(&annotated)).await;
     let next = record("Plain", "long", None);
     let written = registry.expect(&[(Write, Subject, PLAIN)], &line, Some(&next), 200).await;
+    // The response to a request without a schema would have the latest one.
+    registry.expect(&[(Write, Subject, PLAIN)], &line, Some(&json!({"metadata": {}})), 403).await;
     let line = format!("GET /subjects/{PLAIN}/versions/3");
     let read = registry.expect(&[(Read, Subject, PLAIN)], &line, None, 200).await;
     assert!(read.contains("hunter2") && !written.contains("hunter2"), "{written}\n{read}");

@@ -1,6 +1,9 @@
 //! The REST API of the schema registry, as Confluent's clients use it. Consecutive requests go to
 //! different brokers, so most of them are forwarded.
 
+mod inputs;
+mod normalization;
+
 use std::{cell::Cell, collections::BTreeSet};
 
 use common::topic_name::SCHEMA_REGISTRY_TOPIC;
@@ -105,6 +108,8 @@ async fn each_broker_serves_the_api_of_confluents_registry() {
     subjects_with_slashes(&brokers).await;
     lists_and_contexts(&brokers).await;
     invalid_requests(&brokers).await;
+    inputs::check(&brokers).await;
+    normalization::check(&brokers).await;
     deletions_and_settings(&brokers).await;
     settings_always_have_a_level(&brokers).await;
     media_types_and_errors_of_other_layers(&brokers).await;
@@ -123,6 +128,9 @@ async fn reads_create_no_topic(cluster: &Cluster, brokers: &Brokers) {
     }
     assert_eq!(brokers.get("/").await, json!({}));
     assert_eq!(brokers.get("/schemas/types").await, json!(["JSON", "PROTOBUF", "AVRO"]));
+    assert_eq!(brokers.get("/v1/metadata/version").await["version"], env!("CARGO_PKG_VERSION"));
+    let clusters = &brokers.get("/v1/metadata/id").await["scope"]["clusters"];
+    assert!(clusters["kafka-cluster"].as_str().is_some_and(|id| !id.is_empty()), "{clusters}");
     assert_eq!(brokers.get("/subjects").await, json!([]));
     assert_eq!(brokers.get("/contexts").await, json!(["."]));
     assert_eq!(brokers.get("/config").await["compatibilityLevel"], "BACKWARD");
@@ -161,9 +169,9 @@ async fn java_serializers_and_converters(brokers: &Brokers) {
     (newer["ruleSet"], newer["references"], newer["propagateSchemaTags"]) =
         (Value::Null, json!([]), json!(false));
     let registered =
-        brokers.succeed("POST /subjects/orders-value/versions?normalize=false&future=1", &newer).await;
+        brokers.succeed("POST /subjects/orders-value/versions?normalize=false&future=false", &newer).await;
     let fields: BTreeSet<_> = registered.as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(fields, ["guid", "id", "metadata", "schema", "subject", "version"].into());
+    assert_eq!(fields, ["guid", "id", "metadata", "schema", "subject", "ts", "version"].into());
 
     // Serializers without auto-registration, and converters that look for the version of a record.
     for query in ["normalize=false&deleted=false", "normalize=False&deleted=True"] {
@@ -177,22 +185,19 @@ async fn java_serializers_and_converters(brokers: &Brokers) {
     }
     let id = &registered["id"];
     let guid = registered["guid"].as_str().unwrap();
-    let mut expected = json!({"metadata": schema["metadata"], "schema": registered["schema"]});
+    let expected = json!({"guid": guid, "metadata": schema["metadata"], "schema": registered["schema"]});
     // The subject is only a hint.
-    for subject in ["orders-value", "copy-value", ""] {
+    for subject in ["copy-value", ""] {
         assert_eq!(
             brokers.get(&format!("/schemas/ids/{id}?fetchMaxId=false&subject={subject}")).await,
             expected
         );
     }
-    expected["guid"] = guid.into();
-    assert_eq!(brokers.get(&format!("/schemas/ids/{id}?details=true")).await, expected);
     assert_eq!(brokers.get(&format!("/schemas/guids/{guid}")).await, expected);
     assert_eq!(&brokers.get("/schemas/ids/1?fetchMaxId=true").await["maxId"], id);
     assert_eq!(brokers.get(&format!("/schemas/guids/{guid}/ids")).await, json!([{"context": ".", "id": id}]));
     assert_eq!(brokers.get(&format!("/schemas/ids/{id}/schema")).await["name"], "Order");
     assert_eq!(brokers.get("/subjects/orders-value/versions/1/schema").await["name"], "Order");
-    assert!(brokers.get("/subjects/orders-value/versions/1?details=true").await["ts"].is_u64());
 }
 
 /// rp#11194, rp#5576: a response by id has the type and the references. These are the requests of
@@ -203,7 +208,8 @@ async fn references_and_types(brokers: &Brokers) {
     let version =
         brokers.succeed("POST /subjects/shop%2Fmoney.proto?deleted=false", &money).await["version"].take();
     let references = json!([{"name": "shop/money.proto", "subject": "shop/money.proto", "version": version}]);
-    let text = "syntax = \"proto3\"; import \"shop/money.proto\"; message Bill { Money total = 1; }";
+    let text =
+        "syntax = \"proto3\";\n\nimport \"shop/money.proto\";\n\nmessage Bill {\n  Money total = 1;\n}\n";
     let bill = json!({"schemaType": "PROTOBUF", "schema": text, "references": references});
     let id = brokers.register("bills-value", &bill).await["id"].take();
     for _ in &brokers.urls {
@@ -259,7 +265,7 @@ async fn lists_and_contexts(brokers: &Brokers) {
     assert_eq!(brokers.succeed("PUT /contexts/.eu/config", &none).await, none);
     assert_eq!(brokers.get("/config/:.eu:a?defaultToGlobal=true").await["compatibilityLevel"], "NONE");
     assert_eq!(brokers.get("/config").await["compatibilityLevel"], "BACKWARD");
-    brokers.refuse("DELETE /contexts/.eu", &Value::Null, 42205, "The context .eu is not empty").await;
+    brokers.refuse("DELETE /contexts/.eu", &Value::Null, 42211, "The context .eu is not empty").await;
     assert_eq!(brokers.send("DELETE /contexts/.us", &Value::Null).await.0, 204);
 }
 
@@ -282,14 +288,13 @@ async fn invalid_requests(brokers: &Brokers) {
         ("GET /dek-registry/v1/keks", &none, 404, "there is nothing at"),
         ("PATCH /subjects", &none, 405, "`/subjects` does not support PATCH"),
         ("GET /subjects?limit=ten", &none, 400, "`limit`"),
-        (register, &empty("A"), 409, "Schema being registered is incompatible with an earlier schema"),
+        (register, &empty("A"), 40901, "Schema being registered is incompatible with an earlier schema"),
         (register, &json!({"schema": "{"}), 42201, "Invalid schema"),
         (register, &json!({"schema": {"type": "long"}}), 42201, "Invalid schema"),
         (register, &json!({"schema": "\"long\"", "schemaType": "XML"}), 42201, "Invalid schema"),
         ("GET /subjects/first/versions/0", &none, 42202, "The specified version '0' is not a valid"),
         ("PUT /config", &json!({"compatibility": "SIDEWAYS"}), 42203, "Invalid compatibility level"),
         ("PUT /mode", &json!({"mode": "SLEEP"}), 42204, "Invalid mode"),
-        ("PUT /config/first", &json!({"alias": "crowd"}), 42205, "The setting `alias`"),
         ("POST /subjects/a%0Ab/versions", &empty("A"), 42208, "Invalid subject"),
         (register, &huge(100_000), 42209, "`metadata` or `ruleSet`"),
         ("PUT /config", &json!({"compatibilityGroup": "x".repeat(17_000)}), 42209, "the body is larger"),
@@ -308,7 +313,7 @@ async fn invalid_requests(brokers: &Brokers) {
 
 async fn deletions_and_settings(brokers: &Brokers) {
     let none = Value::Null;
-    let update = json!({"compatibility": "none", "alias": null, "defaultMetadata": {}, "future": 1});
+    let update = json!({"compatibility": "none", "alias": null, "defaultMetadata": {}, "future": false});
     assert_eq!(brokers.succeed("PUT /config/old", &update).await, json!({"compatibility": "NONE"}));
     brokers.register("old", &empty("One")).await;
     let id = brokers.register("old", &empty("Two")).await["id"].take();

@@ -102,13 +102,17 @@ async fn a_check_finds_old_versions_and_the_records_that_a_schema_cannot_read() 
     site.write_order("1.avsc", &[ID]);
     site.write_order("2.avsc", &[ID, OPTIONAL_NOTE]);
     site.write_order("3.avsc", &[ID, NOTE]);
-    assert_has(&site.run("schema check orders-value 1.avsc").await.stdout, &["has no versions yet"]);
+    assert_has(&site.expect(2, "schema check orders-value 1.avsc", "").await.stderr, &["--allow-new"]);
+    let first = site.run("schema check orders-value 1.avsc --allow-new").await.stdout;
+    assert_has(&first, &["has no versions yet"]);
     for is_new in [true, false] {
         let added = site.run("schema add orders-value 1.avsc -o json").await.json();
         assert_eq!(select(&added, &["version", "id", "isNew"]), json!([1, 1, is_new]));
     }
-    assert_has(&site.run("schema check ordrs-value 3.avsc").await.stderr, &["did you mean `orders-value`?"]);
-    assert_has(&site.run("schema check orders 3.avsc").await.stderr, &["is a topic", "`orders-value`"]);
+    let misspelled = site.expect(2, "schema check ordrs-value 3.avsc", "").await.stderr;
+    assert_has(&misspelled, &["did you mean `orders-value`?"]);
+    let topic = site.expect(2, "schema check orders 3.avsc", "").await.stderr;
+    assert_has(&topic, &["is a topic", "`orders-value`"]);
     assert_has(&site.expect(2, "schema usage orders-value", "").await.stderr, &["`dmq schema usage orders`"]);
     let refused = site.expect(1, "schema check orders-value 3.avsc", "").await.stdout;
     assert_has(&refused, &["incompatible with version 1", "+ Order.note", "fix: "]);

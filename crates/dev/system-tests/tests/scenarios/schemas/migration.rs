@@ -56,12 +56,16 @@ impl Site {
         self.try_register(subject, body).await.unwrap()
     }
 
-    /// Returns all versions, and the live ones.
+    /// Returns all versions, and the live ones. It omits the times, which an export cannot set.
     pub(super) async fn versions(&self) -> [Value; 2] {
-        [
+        let mut lists = [
             self.get("/schemas?deleted=true&subjectPrefix=:*:").await,
             self.get("/schemas?subjectPrefix=:*:").await,
-        ]
+        ];
+        for version in lists.iter_mut().flat_map(|list| list.as_array_mut().unwrap()) {
+            version["ts"].take();
+        }
+        lists
     }
 
     /// Registers the ids 1 to 3 in five versions, with a reference, a deletion and a context.

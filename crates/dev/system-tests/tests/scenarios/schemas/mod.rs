@@ -3,6 +3,7 @@
 mod api;
 mod backups;
 mod commands;
+mod corpus;
 mod migration;
 mod records;
 mod validation;

@@ -80,7 +80,7 @@ func main() {
 	verdict := must(client.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), "eu/invoices", -1, changed))
 	equal(verdict.Is, false)
 	equal(strings.Contains(strings.Join(verdict.Messages, "\n"), "note"), true)
-	fails(errorOf(client.CreateSchema(ctx, "eu/invoices", changed)), 409)
+	fails(errorOf(client.CreateSchema(ctx, "eu/invoices", changed)), 40901)
 	check(client.SetCompatibility(ctx, sr.SetCompatibility{Level: sr.CompatForward}, "eu/invoices")[0].Err)
 	equal(client.Compatibility(ctx, "eu/invoices")[0].Level, sr.CompatForward)
 	equal(must(client.CreateSchema(ctx, "eu/invoices", changed)).Version, 2)

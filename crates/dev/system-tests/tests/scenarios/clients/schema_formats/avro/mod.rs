@@ -34,6 +34,7 @@ const SPECIAL_TEXTS: &[&str] = &[
     r#"{"type":"record","name":"a.R","fields":[{"name":"a","type":{"type":"fixed","name":".F","size":1}},
         {"name":"b","type":"F"},{"name":"c","type":{"type":"fixed","name":".F","size":1,"doc":"again"}}]}"#,
     r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":1.0}]}"#,
+    r#"{"type":"record","name":"R","fields":[{"name":"a","type":["null",{"type":"R","x":1}]}]}"#,
     r#"{"type": {"type": "int"}}"#,
     r#"{"type": "fixed", "name": "int", "size": 1}"#,
     r#"{"type": "fixed", "name": "F", "size": "1"}"#,
