@@ -2,10 +2,10 @@
 
 A list is a file in allow/. Each line describes a test:
 
-    pass NAME              must pass
-    short NAME             must pass, and belongs to the short selection
-    not NAME # REASON      runs, but does not pass; `*` in NAME matches any text
-    skip NAME # REASON     does not run
+    pass NAME                    must pass
+    short NAME                   must pass, and belongs to the short selection
+    not NAME # CLASS: REASON     runs, but does not pass; `*` in NAME matches any text
+    skip NAME # CLASS: REASON    does not run
 
 Empty lines and lines that begin with `#` are ignored. Each difference between a list and the results is
 a finding: a test that must pass but failed or did not run, a test without a line, a test that passes
@@ -15,7 +15,6 @@ usage: judge.py check [--short] LIST RESULTS     prints the findings; exit statu
        judge.py short LIST                       prints the names of the short selection
        judge.py skipped LIST                     prints the names of the tests that do not run
        judge.py show RESULTS                     prints the results
-       judge.py report LIST RESULTS REPORT       updates the report
        judge.py update [--partial] LIST RESULTS  adds the tests that pass to the list, removes lines without a
                                                  test unless the run is partial, and prints the other findings
 """
@@ -24,6 +23,8 @@ import re
 import sys
 from dataclasses import dataclass, field
 from pathlib import Path
+
+CLASSES = NOT_APPLICABLE, NOT_SUPPORTED, DIFFERENT = "not applicable", "not supported", "behaves differently"
 
 
 class InvalidList(Exception):
@@ -73,6 +74,8 @@ def read_list(text):
             name, mark, reason = name.partition(" # ")
             if not mark or not reason.strip():
                 raise InvalidList(f"line {number}: `{line}` has no reason after ` # `")
+            if not reason.strip().startswith(tuple(f"{it}: " for it in CLASSES)):
+                raise InvalidList(f"line {number}: the reason must begin with one of {', '.join(CLASSES)}, and a colon")
         elif kind not in ("pass", "short"):
             raise InvalidList(f"line {number}: `{line}` must begin with pass, short, not or skip")
         name = name.strip()
@@ -156,53 +159,6 @@ def summary(allowed, results, findings, short):
     return f"test result: {word}. {passed} passed; {len(findings)} failed; {rest} ignored"
 
 
-HEAD = """# Compatibility report
-
-This page contains the results of the Kafka clients' own test suites. Each suite runs with a new
-cluster of three brokers. `scripts/compat/suites/run.sh` downloads the suites from package registries, runs
-them and generates this page. `scripts/compat/suites/allow/` lists the tests that must pass, and the reasons
-for the others.
-
-A test that skips itself counts as not passed. A test with parts counts in addition to its parts.
-
-| suite | client | passed | not passed | not run |
-|---|---|---|---|---|
-"""
-
-
-COUNTS = re.compile(r"^(.*): (\d+) passed, (\d+) not passed, (\d+) not run\.$", re.MULTILINE)
-
-
-def section(name, allowed, client, results):
-    """Returns the section of the report for a suite. Tests are grouped by reason, in the order of the list."""
-    passed = [result.name for result in results if result.outcome == "passed"]
-    rest = sorted({result.name for result in results} - set(passed))
-    lines = [f"## {name}", "", f"{client}: {len(passed)} passed, {len(rest)} not passed, {len(allowed.not_run)} not run.", ""]
-    lines += by_reason("Not passed:", rest, lambda test: allowed.reason(test) or "fails for an unknown reason", allowed.reasons.values())
-    lines += by_reason("Not run:", sorted(allowed.not_run), allowed.not_run.get, allowed.not_run.values())
-    lines += ["<details><summary>Passed</summary>", "", ", ".join(f"`{test}`" for test in passed), "", "</details>", ""]
-    return "\n".join(lines)
-
-
-def by_reason(head, tests, reason_of, order):
-    groups = {reason: [] for reason in order}
-    for test in tests:
-        groups.setdefault(reason_of(test), []).append(f"`{test}`")
-    lines = [f"- {reason}: {', '.join(names)}" for reason, names in groups.items() if names]
-    return [head, "", *lines, ""] if lines else []
-
-
-def report(before, name, part):
-    """Returns the report with a new section for this suite."""
-    parts = {match[1]: match[0] for match in re.finditer(r"^## (\S+)\n.*?(?=^## |\Z)", before, re.MULTILINE | re.DOTALL)}
-    parts[name] = part
-    rows = []
-    for suite in sorted(parts):
-        client, *counts = COUNTS.search(parts[suite]).groups()
-        rows.append(f"| [{suite}](#{suite}) | {client} | {' | '.join(counts)} |\n")
-    return HEAD + "".join(rows) + "\n" + "\n".join(parts[suite].strip() + "\n" for suite in sorted(parts))
-
-
 def main(arguments):
     command, arguments = arguments[0], arguments[1:]
     short = "--short" in arguments
@@ -239,10 +195,6 @@ def main(arguments):
         findings = [finding for finding in check(read_list(text), results, False) if not partial or "did not run" not in finding]
         print(*(f"removed: {line}" for line in removed), *findings, sep="\n")
         return 1 if findings else 0
-    if command == "report":
-        before = paths[2].read_text() if paths[2].exists() else ""
-        paths[2].write_text(report(before, name, section(name, allowed, client, results)))
-        return 0
     print(__doc__)
     return 2
 

@@ -158,7 +158,7 @@ judge() {
     else
         python3 "$here/judge.py" check ${short:+--short} "$here/allow/$list.txt" "$results" || verdict=1
         [ -n "$short" ] || [ "$verdict" != 0 ] ||
-            flock target/suites/report.lock python3 "$here/judge.py" report "$here/allow/$list.txt" "$results" docs/reference/compatibility-report.md
+            flock target/suites/report.lock python3 "$here/report.py" "$results"
     fi
     [ "$verdict" = 0 ] || failed=1
 }

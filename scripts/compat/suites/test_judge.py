@@ -1,4 +1,4 @@
-"""Tests of judge.py and results.py: python3 scripts/compat/suites/test_judge.py"""
+"""Tests of judge.py, report.py and results.py: python3 scripts/compat/suites/test_judge.py"""
 
 import sys
 import tempfile
@@ -6,6 +6,7 @@ import unittest
 from pathlib import Path
 
 import judge
+import report
 import results
 
 
@@ -14,7 +15,8 @@ def outcome(**tests):
 
 
 class Judge(unittest.TestCase):
-    allowed = judge.read_list("# head\npass a\nshort b\n\nnot c # needs TLS\nnot d_* # needs # a hash\nskip e # hangs\n")
+    allowed = judge.read_list("# head\npass a\nshort b\n\nnot c # not supported: needs TLS\n"
+                              "not d_* # not supported: needs # a hash\nskip e # not applicable: hangs\n")
 
     def findings(self, short=False, **tests):
         """Returns the findings for these results, and for the usual results of the other tests."""
@@ -50,35 +52,55 @@ class Judge(unittest.TestCase):
         self.assertEqual(line, "test result: ok. 1 passed; 0 failed; 0 ignored")
 
     def test_reasons(self):
-        self.assertEqual(self.allowed.reason("d_1"), "needs # a hash")
-        self.assertEqual(self.allowed.reason("c"), "needs TLS")
+        self.assertEqual(self.allowed.reason("d_1"), "not supported: needs # a hash")
+        self.assertEqual(self.allowed.reason("c"), "not supported: needs TLS")
         self.assertIsNone(self.allowed.reason("x"))
         line = judge.summary(self.allowed, outcome(a="passed", b="failed", c="failed"), ["b"], False)
         self.assertEqual(line, "test result: FAILED. 1 passed; 1 failed; 2 ignored")
 
     def test_invalid_lists_are_refused(self):
-        for text in ("not a", "not a # ", "skip a", "pass a\nskip a # b", "maybe a", "pass", "pass a\npass a", "pass a\nnot a # b"):
+        for text in ("not a", "not a # ", "skip a", "not a # no class", "maybe a", "pass", "pass a\npass a",
+                     "pass a\nskip a # not applicable: b", "pass a\nnot a # not applicable: b"):
             with self.assertRaises(judge.InvalidList, msg=text):
                 judge.read_list(text)
 
     def test_an_update_adds_passing_tests_and_hides_no_failure(self):
-        before = "# head\npass a\npass gone\nshort b\nnot c # why\nnot d_* # why\nnot f_* # why\nskip e # hangs\n"
+        why = "# not supported: why"
+        before = f"# head\npass a\npass gone\nshort b\nnot c {why}\nnot d_* {why}\nnot f_* {why}\nskip e {why}\n"
         results = outcome(a="failed", c="passed", d_1="failed", f_1="passed", x="failed")
         after, removed = judge.update(before, results, partial=False)
-        self.assertEqual(after, "# head\npass a\nshort b\npass c\nnot d_* # why\nskip e # hangs\npass f_1\n")
-        self.assertEqual(removed, ["pass gone", "not f_* # why"])
+        self.assertEqual(after, f"# head\npass a\nshort b\npass c\nnot d_* {why}\nskip e {why}\npass f_1\n")
+        self.assertEqual(removed, ["pass gone", f"not f_* {why}"])
         self.assertEqual(judge.update(before, results, partial=True)[1], [])
 
-    def test_a_report_keeps_the_other_suites(self):
-        first = judge.section("b", self.allowed, "b 1.0", outcome(a="passed", c="failed"))
-        second = judge.section("a", self.allowed, "a 2.0", outcome(a="passed"))
-        once = judge.report("", "b", first)
-        self.assertIn("| [b](#b) | b 1.0 | 1 | 1 | 1 |", once)
-        self.assertIn("- needs TLS: `c`", once)
-        self.assertIn("- hangs: `e`", once)
-        both = judge.report(once, "a", second)
-        self.assertLess(both.index("## a"), both.index("## b"))
-        self.assertEqual(judge.report(judge.report(both, "b", first), "a", second), both)
+
+class Report(unittest.TestCase):
+    def suite(self, **tests):
+        text = "pass a\nnot b # not supported: needs TLS\nnot c # behaves differently: Why.\nskip d # not applicable: hangs"
+        suite = report.Suite("s", "", judge.read_list(text), {})
+        suite.record("s 1.0", outcome(**{"a": "passed", "b": "skipped", "c": "failed", **tests}), partial=False)
+        return suite
+
+    def test_each_class_is_counted_and_a_skipped_test_has_not_passed(self):
+        text = report.report([self.suite(d="passed")])
+        self.assertIn("| s 1.0 | 1 | 1 | 1 | 1 |", text)
+        self.assertRegex(text, r"## Behaves differently[^#]*\| 1 \| Why\. \|")
+
+    def test_a_list_cannot_change_a_result(self):
+        for tests in [dict(a="failed"), dict(b="passed"), dict(e="failed")]:
+            with self.assertRaises(judge.InvalidList, msg=tests):
+                report.report([self.suite(**tests)])
+
+    def test_a_partial_run_keeps_the_other_results(self):
+        suite = self.suite(a="failed")
+        suite.record("s 1.0", outcome(a="passed"), partial=True)
+        self.assertEqual(suite.outcomes, dict(a=["passed", "rerun"], b=["not passed"], c=["not passed"]))
+
+    def test_the_pages_have_the_recorded_results(self):
+        suites, readme = report.read_suites(), report.README.read_text()
+        self.assertEqual({suite.name for suite in suites}, {path.stem for path in report.HERE.glob("allow/*.txt")})
+        self.assertEqual(report.REPORT.read_text(), report.report(suites), "run report.py")
+        self.assertEqual(readme, report.with_counts(readme, suites), "run report.py")
 
 
 class Results(unittest.TestCase):
