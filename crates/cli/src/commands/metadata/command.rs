@@ -63,8 +63,8 @@ pub(crate) enum MetadataCommand {
     /// Create a new quorum after most metadata nodes have lost their databases
     ///
     /// Uses the newest copy of the metadata found on a broker, on a stopped metadata node, or in a
-    /// backup. Stop all metadata nodes first, and leave the brokers running. docs/operate/backup.md
-    /// describes all steps.
+    /// backup. Stop all metadata nodes first, and leave the brokers running.
+    /// docs/operate/disaster-recovery.md describes all steps.
     Recover(RecoverArgs),
 }
 

@@ -1,5 +1,5 @@
 //! A lost cluster is restored from a backup, with all offsets. The commands that create and restore
-//! the backup come from `docs/operate/backup.md`.
+//! the backup come from `docs/operate/backup.md` and `docs/operate/disaster-recovery.md`.
 
 use access::AclFilter;
 use common::{Offset, PartitionId};
@@ -18,14 +18,16 @@ pub(crate) const GROUP: &str = "billing";
 
 pub(crate) const SHARE_GROUP: &str = "mailer";
 
-const PAGE: &str = include_str!("../../../../../docs/operate/backup.md");
+const BACKUP_PAGE: &str = include_str!("../../../../../docs/operate/backup.md");
+
+const RECOVERY_PAGE: &str = include_str!("../../../../../docs/operate/disaster-recovery.md");
 
 /// The file with the key, in the directory of the shell.
 const KEY_FILE: &str = "backup.key";
 
-/// Returns the commands in the code blocks of a section of the page, in order.
-fn commands_of(heading: &str) -> Vec<&'static str> {
-    let section = PAGE.split("\n## ").find(|section| section.lines().next() == Some(heading)).unwrap();
+/// Returns the commands in the code blocks of a section of a page, in order.
+fn commands_of(page: &'static str, heading: &str) -> Vec<&'static str> {
+    let section = page.split("\n## ").find(|section| section.lines().next() == Some(heading)).unwrap();
     let blocks = section.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
     blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).collect()
 }
@@ -74,7 +76,8 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
     // All machines of the first cluster are gone.
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |_| {}).await;
     let shell = operator_shell(&mut cluster, variables);
-    let [preview, restore]: [&str; 2] = commands_of("The whole cluster is lost").try_into().unwrap();
+    let [preview, restore]: [&str; 2] =
+        commands_of(RECOVERY_PAGE, "The whole cluster is lost").try_into().unwrap();
     let plan = type_command(&shell, preview, url).await;
     assert!(plan.stdout.contains("orders"), "{}", plan.stdout);
     type_command(&shell, restore, url).await;
@@ -92,7 +95,7 @@ pub(crate) async fn check(url: &str, variables: &[(String, String)]) {
     let all = records(&shell, "orders").await;
     assert!(all.starts_with(&written) && all.len() > written.len(), "{all}");
 
-    // Continuing an interrupted restoration restores the missing topic, and changes nothing else.
+    // Continuing an interrupted restore restores the missing topic, and changes nothing else.
     let configs = run(&shell, &["group", "config", GROUP]).await.stdout;
     assert!(configs.contains("50000"), "{configs}");
     set_session_timeout(&shell, "55000").await;
@@ -154,7 +157,7 @@ async fn back_up(url: &str, variables: &[(String, String)]) -> String {
     run(&shell, &["user", "add", "alice"]).await;
     run(&shell, &["allow", "alice", "produce", "orders"]).await;
     set_session_timeout(&shell, "50000").await;
-    let cron_job = commands_of("Prepare for a disaster");
+    let cron_job = commands_of(BACKUP_PAGE, "Prepare for a disaster");
     let create = cron_job[0];
     let expire = cron_job[1];
     type_command(&shell, create, url).await;
