@@ -205,7 +205,7 @@ impl Column for Handler {
 mod tests {
     use super::*;
 
-    /// Returns the table for `docs/operate/security.md`.
+    /// Returns the table for `docs/reference/permissions.md`.
     fn markdown() -> String {
         let mut table = "| API | permission |\n|---|---|\n".to_owned();
         for api in kafka_wire::registry::all() {
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn the_table_in_docs_matches_the_code() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/security.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/permissions.md");
         let text = std::fs::read_to_string(page).unwrap();
         let begin = "<!-- kafka rights: begin -->\n";
         let end = "<!-- kafka rights: end -->\n";

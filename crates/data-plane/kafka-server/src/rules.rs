@@ -15,7 +15,7 @@ pub struct ApiRules {
 pub struct Permission {
     /// Applies to the usual form of the request.
     pub need: Need,
-    /// The entry in `docs/operate/security.md`, which also covers the other forms.
+    /// The entry in `docs/reference/permissions.md`, which also covers the other forms.
     pub description: &'static str,
 }
 

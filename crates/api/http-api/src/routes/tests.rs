@@ -135,7 +135,7 @@ fn markdown() -> String {
 
 #[test]
 fn the_table_in_docs_matches_the_code() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/security.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/permissions.md");
     let text = std::fs::read_to_string(page).unwrap();
     let begin = "<!-- rest rights: begin -->\n";
     let end = "<!-- rest rights: end -->\n";
