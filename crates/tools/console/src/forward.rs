@@ -103,7 +103,7 @@ pub(crate) fn resolve(request: &mut Request) -> Result<&'static Route, Problem> 
     rows.min_by_key(|route| route.server != Server::MetadataNode).ok_or_else(|| {
         let path: String = path.chars().take(200).collect();
         let detail = format!(
-            "the cluster has no endpoint `{method} {path}`; docs/use/rest-api.md describes all endpoints"
+            "the cluster has no endpoint `{method} {path}`; each server lists its own in /openapi.json"
         );
         Problem::new(ErrorCode::NotFound, detail)
     })

@@ -44,6 +44,16 @@ fn the_tour_can_be_typed() {
 }
 
 #[test]
+fn the_page_about_records_can_be_typed() {
+    type_page("docs/use/records.md");
+}
+
+#[test]
+fn the_page_about_the_rest_api_can_be_typed() {
+    type_page("docs/use/rest-api.md");
+}
+
+#[test]
 fn the_page_about_keys_can_be_typed() {
     type_page("docs/use/kv.md");
 }
