@@ -1,14 +1,35 @@
-//! Runs the blocking work of requests. All disks share the threads of the runtime, so clients that
+//! The requests that wait for a disk. All disks share the threads of the runtime, so clients that
 //! retry against a disk that hangs must not be able to take all of them.
 
 use std::{pin::pin, sync::Arc};
 
 use runtime::blocking;
-use tokio::time::timeout;
+use tokio::{sync::Notify, time::timeout};
 
-use super::{Partition, PartitionError, disk_queues::STALL_CHECKS};
+use super::{
+    Partition, PartitionError, PartitionEvent,
+    disk_queues::{Patience, STALL_CHECKS},
+};
 
 impl Partition {
+    /// Waits while too many batches in memory wait for the disk of this replica. The wait also
+    /// ends if the disk makes no progress for a session timeout, or if this replica no longer
+    /// leads. An append then fails, so that the producer can turn to the new leader.
+    pub async fn wait_for_disk(&self) {
+        if !self.disk().is_congested(Patience::Producer) {
+            return;
+        }
+        let changed = Arc::new(Notify::new());
+        let _watch = self.watch(PartitionEvent::Committed, &changed);
+        while self.leader_epoch().is_some_and(|(_, leads)| leads) {
+            tokio::select! {
+                biased;
+                () = self.disk().wait_for_room(Patience::Producer) => return,
+                () = changed.notified() => {}
+            }
+        }
+    }
+
     /// Runs `work`, which may wait for the disk of this replica, on another thread.
     ///
     /// # Errors
@@ -55,12 +76,33 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::Ordering::Relaxed;
+
     use commit_log::disk::sim::SimDisk;
-    use futures_util::future::join_all;
+    use common::{BrokerId, LeaderEpoch};
+    use futures_util::{FutureExt as _, future::join_all};
     use tokio::sync::RwLock;
 
     use super::*;
-    use crate::{partition::disk_queues::REQUEST_THREADS, testing::leader};
+    use crate::{
+        partition::disk_queues::REQUEST_THREADS,
+        testing::{leader, leader_with},
+    };
+
+    #[test]
+    fn a_producer_does_not_wait_for_the_disk_of_a_former_leader() {
+        let partition = leader_with(&SimDisk::new(), &[], &[1, 2]);
+        partition.disk().unwritten_bytes.store(usize::MAX, Relaxed);
+        let mut wait = pin!(partition.wait_for_disk());
+        partition.wake_readers();
+        assert!(wait.as_mut().now_or_never().is_none());
+
+        let mut desired = partition.lock().desired.clone();
+        desired.metadata.partition.leader = Some(BrokerId(2));
+        desired.metadata.partition.leader_epoch = LeaderEpoch(1);
+        partition.assign(desired);
+        assert!(wait.now_or_never().is_some());
+    }
 
     #[tokio::test]
     async fn requests_for_a_stalled_disk_fail_and_take_only_its_threads() {

@@ -19,7 +19,7 @@ use tokio::{sync::Notify, time::Instant};
 use super::{
     PartitionError, PartitionName, Services,
     acks::{AckCondition, AckQueue},
-    disk_queues::{DiskQueues, Patience},
+    disk_queues::DiskQueues,
     options::log_options,
     producer_memory::ProducerMemory,
     required_work::RequiredWork,
@@ -102,12 +102,6 @@ impl Partition {
 
     pub(crate) fn disk(&self) -> &Arc<DiskQueues<Arc<Self>>> {
         self.services.syncs.disk(self.disk.load(Ordering::Relaxed))
-    }
-
-    /// Waits while too many batches in memory wait for the disk of this replica. If the disk makes
-    /// no progress for a session timeout, the wait ends and appends fail.
-    pub async fn wait_for_disk(&self) {
-        self.disk().wait_for_room(Patience::Producer).await;
     }
 
     /// Adds `token` to `changed` at each [`PartitionEvent::Appended`].
