@@ -15,7 +15,7 @@ use crate::{
     kafka::BootstrapArgs,
     output::{Render, Table, comma_separated, or_dash, say},
     security::ClientSecurity,
-    services::find_default_file,
+    services::{DEFAULT_FILE, find_default_file},
 };
 
 /// The advice about a context whose cluster is unclear.
@@ -29,7 +29,7 @@ pub(crate) enum ContextCommand {
     Add {
         /// Name of the context
         name: String,
-        /// Bootstrap brokers [default: ask the cluster]
+        /// Bootstrap brokers [default: those in services.json, else ask the cluster]
         #[arg(long, short, value_name = "HOST:PORT[,...]")]
         bootstrap: Option<String>,
     },
@@ -59,11 +59,13 @@ impl ContextCommand {
                 if !connection.names_cluster() {
                     check_default_cluster(connection, &contexts, &name, bootstrap.as_deref())?;
                 }
+                refuse_default_addresses(connection)?;
                 let registered = find_brokers(connection).await?;
                 if let Some(given) = given {
                     check_brokers(connection, given, &registered).await?;
                 }
-                let bootstrap = bootstrap.or_else(|| (!registered.is_empty()).then(|| registered.join(",")));
+                let known = listed_brokers(connection)?.unwrap_or(registered);
+                let bootstrap = bootstrap.or_else(|| (!known.is_empty()).then(|| known.join(",")));
                 let nodes = comma_separated(&metadata);
                 let brokers = or_dash(bootstrap.as_ref());
                 let security = ClientSecurity::find(connection)?;
@@ -96,6 +98,14 @@ impl ContextCommand {
         }
         Ok(())
     }
+}
+
+/// Refuses to store the default ports on this machine, because nothing says that the user means them.
+fn refuse_default_addresses(connection: &ConnectionArgs) -> Result<(), Failure> {
+    if connection.metadata.is_empty() && matches!(connection.cluster()?, ConfiguredCluster::Default) {
+        return Err(Failure::usage(format!("this directory has no {DEFAULT_FILE}; {NAME_CLUSTER}")));
+    }
+    Ok(())
 }
 
 /// Refuses to store the addresses of the default cluster if the user probably means another one.
@@ -157,6 +167,16 @@ async fn check_brokers(
     Ok(())
 }
 
+/// Returns the brokers in the services file, if that names the cluster. While a new cluster starts,
+/// only some of them are registered.
+fn listed_brokers(connection: &ConnectionArgs) -> Result<Option<Vec<String>>, Failure> {
+    if !connection.metadata.is_empty() {
+        return Ok(None);
+    }
+    let ConfiguredCluster::Services(file) = connection.cluster()? else { return Ok(None) };
+    Ok(file.kafka_addresses().ok().map(|addresses| addresses.iter().map(Address::to_string).collect()))
+}
+
 /// Finds the Kafka addresses of all brokers, or none if the cluster does not respond. This also
 /// verifies the addresses of the metadata nodes.
 async fn find_brokers(connection: &ConnectionArgs) -> Result<Vec<String>, Failure> {
@@ -165,7 +185,7 @@ async fn find_brokers(connection: &ConnectionArgs) -> Result<Vec<String>, Failur
             Ok(brokers.iter().flat_map(BrokerInfo::kafka_addresses).map(|it| it.to_string()).collect())
         }
         Err(error) => {
-            say!("the brokers are unknown, because the cluster does not respond: {error}");
+            say!("warning: the cluster does not respond: {error}");
             Ok(Vec::new())
         }
     }

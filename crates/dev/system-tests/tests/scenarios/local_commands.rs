@@ -77,6 +77,29 @@ fn contexts_select_a_cluster() {
 }
 
 #[test]
+fn a_context_never_stores_the_default_addresses() {
+    let directory = tempfile::tempdir().unwrap();
+    let add = ["context", "add", "production", "--timeout", "1"];
+    for variables in [&[][..], &[("DMQ_BOOTSTRAP", "localhost:19092")]] {
+        let (exit, _, error) = dmq_with(directory.path(), variables, &add);
+        assert!(exit == 2 && error.contains("--metadata URL or --services FILE"), "{exit}: {error}");
+    }
+    assert_eq!(dmq(directory.path(), &["context", "list", "-o", "json"]).1, "[]\n");
+}
+
+#[test]
+fn a_context_can_be_added_before_its_cluster_runs() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |line: &str| dmq(directory.path(), &line.split(' ').collect::<Vec<_>>());
+    let file = r#"{"services": {"metadata-services": [{"id": 1, "url": "http://127.0.0.1:1"}],
+        "storage-services": [{"id": 101, "host": "127.0.0.1", "port": 2, "kafkaPort": 3}]}}"#;
+    std::fs::write(directory.path().join("new.json"), file).unwrap();
+    assert_eq!(run("context add new --services new.json --timeout 1").0, 0);
+    let (_, list, _) = run("context list");
+    assert!(list.contains("http://127.0.0.1:1  127.0.0.1:3"), "{list}");
+}
+
+#[test]
 fn certificate_commands_keep_existing_authorities() {
     let directory = tempfile::tempdir().unwrap();
     let run = |line: &str| dmq(directory.path(), &line.split(' ').collect::<Vec<_>>());
