@@ -11,10 +11,10 @@ use common::NodeId;
 use explain::ObservedNode;
 use http_api::{
     ErrorCode, RaftLogEntry, RaftMember, RaftState, RaftStatus,
-    members::{AddMemberRequest, TransferLeaderRequest},
+    members::{AddMemberRequest, MembersResponse, TransferLeaderRequest},
     query::RaftLogQuery,
 };
-use metadata_client::{HttpClient, api, survey};
+use metadata_client::{Call, CallError, HttpClient, api, survey};
 use operations::recovery::plan::database_failure;
 use serde::Serialize;
 use serde_json::Value;
@@ -120,6 +120,9 @@ pub(super) fn stopped_node(
     }
 }
 
+/// The pause before a change of the quorum is requested again.
+const MEMBER_PAUSE: Duration = Duration::from_millis(500);
+
 /// Commands for members of the quorum.
 #[derive(Debug, Subcommand)]
 pub(crate) enum MembersCommand {
@@ -130,6 +133,8 @@ pub(crate) enum MembersCommand {
         watch: WatchArgs,
     },
     /// Add a node; it becomes a voter when it has caught up
+    ///
+    /// Start the node with an empty database. The command waits up to --timeout until it responds.
     Add {
         /// ID of the new node, which must never have been used before
         id: NodeId,
@@ -207,10 +212,10 @@ impl MembersCommand {
             }
             Self::Add { id, url, learner } => {
                 let request = AddMemberRequest { node_id: id, url, voter: !learner };
-                client.call(&api::add_member(&request)).await?.members
+                change_members(connection, || api::add_member(&request)).await?
             }
-            Self::Remove { id } => client.call(&api::remove_member(id)).await?.members,
-            Self::Replace { id } => client.call(&api::replace_member(id)).await?.members,
+            Self::Remove { id } => change_members(connection, || api::remove_member(id)).await?,
+            Self::Replace { id } => change_members(connection, || api::replace_member(id)).await?,
             Self::Transfer { id } => {
                 let request = TransferLeaderRequest { node_id: id };
                 let transfer = client.call(&api::transfer_leader(&request)).await?;
@@ -219,6 +224,35 @@ impl MembersCommand {
             }
         };
         connection.output.emit(&MemberList(members))
+    }
+}
+
+/// Requests a change of the quorum. Waits up to `--timeout` for a node that is still starting, and
+/// for another change to end.
+async fn change_members(
+    connection: &ConnectionArgs,
+    request: impl Fn() -> Call<MembersResponse>,
+) -> Result<Vec<RaftMember>, Failure> {
+    let client = connection.client()?;
+    let deadline = Instant::now() + connection.timeout;
+    let mut is_announced = false;
+    loop {
+        let problem = match client.call(&request()).await {
+            Err(CallError::Problem(problem))
+                if problem.code == ErrorCode::MembershipChangeInProgress
+                    || problem.fields.contains_key("unreachableNode") =>
+            {
+                problem
+            }
+            result => return Ok(result?.members),
+        };
+        if Instant::now() + MEMBER_PAUSE >= deadline {
+            return Err(Failure::failed(format!("{problem}\n     to wait longer, raise --timeout")));
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            say!("waiting: {}", problem.detail);
+        }
+        sleep(MEMBER_PAUSE).await;
     }
 }
 

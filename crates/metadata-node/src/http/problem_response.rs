@@ -100,6 +100,11 @@ impl ProblemResponse {
         let code = match error {
             MembershipError::NotController(hint) => return Self::not_controller(this, hint),
             MembershipError::OutcomeUnknown { waited_ms } => return commit_unknown(*waited_ms),
+            MembershipError::Unreachable { id, .. } => {
+                return Problem::new(ErrorCode::InvalidMembership, detail)
+                    .with("unreachableNode", id.0)
+                    .into();
+            }
             MembershipError::UnknownMember(_) => ErrorCode::UnknownNode,
             MembershipError::AlreadyMember(_)
             | MembershipError::IdUsed(_)

@@ -67,7 +67,10 @@ pub(crate) enum MembershipError {
     CannotLead { id: NodeId, reason: String },
     #[error("another membership change is in progress")]
     InProgress,
-    /// The node cannot be reached, or is not the expected node.
+    /// The node does not respond, for example because it is still starting. Nothing was proposed.
+    #[error("node {id} at {url} does not respond: {reason}")]
+    Unreachable { id: NodeId, url: String, reason: String },
+    /// The node is not the expected one, or is not in the required state.
     #[error("node {id} at {url}: {reason}")]
     Unusable { id: NodeId, url: String, reason: String },
     /// This node's database accepts no writes; nothing was proposed.

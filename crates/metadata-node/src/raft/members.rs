@@ -11,6 +11,7 @@ use std::{
 
 use common::NodeId;
 use futures_util::future::join_all;
+use http::StatusCode;
 use openraft::{
     ChangeMembers, Precondition,
     async_runtime::watch::WatchReceiver as _,
@@ -22,6 +23,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     LeaderHint, MembershipError, RaftStatus,
     consensus::Consensus,
+    net::PeerError,
     types::{Member, Membership, RaftId, TypeConfig, find_member},
     wire::MemberStatus,
 };
@@ -106,8 +108,7 @@ impl Consensus {
         let unusable = |reason: String| MembershipError::Unusable { id, url: url.clone(), reason };
         // The next generation has no recorded database, so the client accepts any.
         let hello = self.inner.peers.client(raft_id.successor(), Member::at(url)).hello(HELLO_TIMEOUT).await;
-        let hello = hello
-            .map_err(|error| unusable(format!("{error}; start the node with an empty database first")))?;
+        let hello = hello.map_err(|error| hello_failure(id, url, &error))?;
         if member.storage_id.is_some_and(|recorded| recorded != hello.storage_id) {
             if hello.initialized {
                 return Err(unusable("its database is not empty; start it with an empty one".to_owned()));
@@ -245,7 +246,7 @@ impl Consensus {
         let reason = match hello {
             Ok(hello) if recorded.is_none_or(|recorded| recorded == hello.storage_id) => return Ok(()),
             Ok(_) => format!("it has lost its database; run `dmq raft members replace {id}`"),
-            Err(error) => error.to_string(),
+            Err(error) => return Err(hello_failure(id, &url, &error)),
         };
         Err(MembershipError::Unusable { id, url, reason })
     }
@@ -269,7 +270,10 @@ impl Consensus {
             return Ok(());
         }
         match results.into_iter().find_map(Result::err) {
-            Some(MembershipError::Unusable { id, url, reason }) => {
+            Some(
+                MembershipError::Unusable { id, url, reason }
+                | MembershipError::Unreachable { id, url, reason },
+            ) => {
                 let reason = format!("{reason}. Removing node {} would leave no majority", removed.node());
                 Err(MembershipError::Unusable { id, url, reason })
             }
@@ -285,7 +289,7 @@ impl Consensus {
         let unusable = |reason: String| MembershipError::Unusable { id, url: url.to_owned(), reason };
         let member = Member::at(url);
         let hello = self.inner.peers.client(RaftId::first(id), member).hello(HELLO_TIMEOUT).await;
-        let hello = hello.map_err(|error| unusable(error.to_string()))?;
+        let hello = hello.map_err(|error| hello_failure(id, url, &error))?;
         if hello.node_id != id || hello.cluster_id != *self.cluster_id() {
             return Err(unusable(format!(
                 "that address belongs to node {} of cluster `{}`",
@@ -373,6 +377,20 @@ impl Consensus {
             ClientWriteError::ChangeMembershipError(_) => Some(MembershipError::InProgress),
             ClientWriteError::LogEntryDiscarded(_) | ClientWriteError::PreconditionFailed(_) => None,
         }
+    }
+}
+
+/// Distinguishes a node that may still be starting from one that will never be usable.
+fn hello_failure(id: NodeId, url: &str, error: &PeerError) -> MembershipError {
+    let (url, reason) = (url.to_owned(), error.to_string());
+    match error {
+        PeerError::Connect(_)
+        | PeerError::Timeout(_)
+        | PeerError::Broken(_)
+        | PeerError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. } => {
+            MembershipError::Unreachable { id, url, reason }
+        }
+        _ => MembershipError::Unusable { id, url, reason },
     }
 }
 

@@ -8,7 +8,10 @@ use local_cluster::Observer;
 use metadata_client::api;
 use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, eventually, postgres::PostgresServer, wait_until};
-use tokio::process::Command;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    process::Command,
+};
 
 use crate::{
     dmq, on_both_databases,
@@ -119,12 +122,27 @@ async fn lost_database_is_replaced_with_one_command(storage: Storage) {
         run(&shell, &["topic", "create", &format!("after-{round}")]).await;
     }
 
+    replacement_waits_for_the_node(&mut cluster, &shell).await;
+
     restart_with_database(&mut cluster, &own).await;
     let process = cluster.local().process_mut(NODE).unwrap();
     let status = tokio::time::timeout(DEADLINE, process.wait_for_exit()).await.unwrap().unwrap();
     let log = process.log_tail(1_000);
     assert_eq!(status.code(), Some(REFUSED), "{log}");
     assert!(log.contains("has been replaced") && !log.contains("ended unexpectedly"), "{log}");
+}
+
+async fn replacement_waits_for_the_node(cluster: &mut Cluster, shell: &Shell) {
+    cluster.kill(NODE).await;
+    wait_for_output(shell, "raft members add 4 http://127.0.0.1:1 --timeout 1", 1, "raise --timeout").await;
+    let mut command = shell.start(&["raft", "members", "replace", "2", "--timeout", "2m"]);
+    let mut messages = BufReader::new(command.stderr.take().unwrap()).lines();
+    let first = messages.next_line().await.unwrap().unwrap();
+    assert!(first.starts_with("waiting: node 2"), "{first}");
+    let empty = format!("sqlite:{}/late/raft.db", cluster.directory().display());
+    cluster.local().process_mut(NODE).unwrap().set_variable("DMQ_DATABASE", &empty);
+    cluster.restart(NODE).await;
+    assert!(command.wait().await.unwrap().success(), "{:?}", messages.next_line().await);
 }
 
 /// The node that loses its database.

@@ -196,11 +196,7 @@ async fn the_metadata_is_recovered_from_a_broker() {
     .await;
     // `dmq raft members` prints such URLs in a cluster with TLS.
     let url = urls[1].replace("http://", "https://");
-    eventually("another node joins", DEADLINE, async || {
-        let output = shell.run(&["raft", "members", "add", second, &url]).await;
-        if output.exit == 0 { Ok(()) } else { Err(output.stderr) }
-    })
-    .await;
+    run(&shell, &["raft", "members", "add", second, &url, "--timeout", "1m"]).await;
 
     eventually("the topic accepts records", DEADLINE, async || {
         let output = shell.run_with_input(&["produce", "orders"], "new\n").await;

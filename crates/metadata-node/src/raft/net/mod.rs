@@ -7,7 +7,7 @@ mod factory;
 mod late_commits;
 mod peer;
 
-pub(crate) use connection::Body;
+pub(crate) use connection::{Body, PeerError};
 pub(crate) use context::PeerReport;
 pub(crate) use factory::Peers;
 pub(crate) use peer::{

@@ -258,7 +258,7 @@ fn replacement_needs_an_empty_node_and_a_majority() {
         quorum.stop(2).await;
         quorum.leader().await;
         let refused = leader(&quorum).await.replace_member(NodeId(2)).await;
-        assert!(matches!(refused, Err(MembershipError::Unusable { .. })), "{refused:?}");
+        assert!(matches!(refused, Err(MembershipError::Unreachable { .. })), "{refused:?}");
 
         quorum.start(2).await;
         lose_database(&mut quorum, 2).await;
