@@ -1,14 +1,18 @@
-//! `dmq-lab drill list` and `dmq-lab drill run`.
+//! `dmq-lab drill`: lists and runs drills, and checks histories.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::{Args, Subcommand};
 use cli_support::{
     connection::ConnectionArgs,
     drills::{DrillList, RunArgs, name_parser},
-    exit::Failure,
+    exit::{Exit, Failure},
 };
-use drill::Drill;
+use drill::{Drill, records::history::RecordHistory};
 use settings::Quantity;
 
 use crate::{LabOptions, catalogue, program::dmq};
@@ -21,6 +25,11 @@ pub(crate) enum DrillCommand {
     List,
     /// Run a drill. Exit code 0: passed; 6: a guarantee was violated or the cluster did not recover
     Run(Box<LabRunArgs>),
+    /// Check a history of records. Exit code 6: a guarantee was violated
+    Check {
+        /// A file in the format that a failed drill writes
+        file: PathBuf,
+    },
 }
 
 /// The drill to run, and the options of individual drills.
@@ -61,8 +70,26 @@ impl DrillCommand {
         match self {
             Self::List => connection.output.emit(&DrillList::new(&catalogue(LabOptions::default()))),
             Self::Run(args) => args.run(connection).await,
+            Self::Check { file } => check_history(&file),
         }
     }
+}
+
+/// Fails with the number of violations of each kind in each partition, and the first of them.
+fn check_history(file: &Path) -> Result<(), Failure> {
+    let text = fs::read_to_string(file).map_err(|error| error.to_string());
+    let history = text.and_then(|text| RecordHistory::parse(&text));
+    let history =
+        history.map_err(|error| Failure::usage(format!("cannot read {}: {error}", file.display())))?;
+    let mut lines = Vec::new();
+    for (partition, verdict) in history.check() {
+        for (kind, violations) in verdict.violations() {
+            if let Some(first) = violations.first() {
+                lines.push(format!("partition {partition}: {} {kind}: {first}", violations.len()));
+            }
+        }
+    }
+    if lines.is_empty() { Ok(()) } else { Err(Failure::new(Exit::VerdictFail, lines.join("\n"))) }
 }
 
 impl LabRunArgs {
