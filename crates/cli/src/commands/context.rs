@@ -100,7 +100,7 @@ impl ContextCommand {
     }
 }
 
-/// Refuses to store the default ports on this machine, because nothing says that the user means them.
+/// Refuses to store the default ports on this machine, because the user has not chosen them.
 fn refuse_default_addresses(connection: &ConnectionArgs) -> Result<(), Failure> {
     if connection.metadata.is_empty() && matches!(connection.cluster()?, ConfiguredCluster::Default) {
         return Err(Failure::usage(format!("this directory has no {DEFAULT_FILE}; {NAME_CLUSTER}")));
