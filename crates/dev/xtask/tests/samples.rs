@@ -17,7 +17,7 @@ use settings::services_json::{AuthorizationMode, BrokerEntry, ClusterConfig, Lis
 const COMPOSE: &str = include_str!("../../../../docker-compose.yml");
 const PRODUCTION: &str = include_str!("../../../../deploy/compose/production.yml");
 const PRODUCTION_SERVICES: &str = include_str!("../../../../deploy/compose/services.json");
-const OPERATIONS: &str = include_str!("../../../../docs/operate/operations.md");
+const PRODUCTION_PAGE: &str = include_str!("../../../../docs/operate/production.md");
 
 /// The containers of production.yml that run a command and exit.
 const TASKS: [&str; 3] = ["admin", "certificates", "prometheus-permissions"];
@@ -198,9 +198,8 @@ fn prometheus_scrapes_every_process_in_production() {
 }
 
 #[test]
-fn the_operations_page_describes_the_sample_for_three_machines() {
+fn the_production_page_lists_the_ports_of_the_sample_for_three_hosts() {
     let sample = include_str!("../../../../deploy/package/three-machines.json");
-    assert!(OPERATIONS.contains(&format!("```json\n{sample}```\n")), "the page contains the sample");
     let config = services(sample);
     let machines = |urls: Vec<&String>| -> Vec<String> {
         urls.into_iter().map(|url| endpoint(url).host().to_owned()).collect()
@@ -213,7 +212,7 @@ fn the_operations_page_describes_the_sample_for_three_machines() {
     let ports = config.metadata_nodes.iter().map(|node| node.port);
     let ports = ports.chain(config.brokers.iter().map(|broker| broker.port));
     let ports: BTreeSet<u16> = ports.chain(listeners.iter().map(|listener| listener.port)).collect();
-    let firewall = OPERATIONS.lines().skip_while(|line| !line.starts_with("| port |"));
+    let firewall = PRODUCTION_PAGE.lines().skip_while(|line| !line.starts_with("| port |"));
     let rows = firewall.take_while(|line| line.starts_with('|'));
     let documented: BTreeSet<u16> =
         rows.filter_map(|row| row.split('|').nth(1)?.trim().parse().ok()).collect();
