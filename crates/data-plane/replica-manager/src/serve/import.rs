@@ -128,12 +128,17 @@ impl Import {
         if start <= expired_end.max(log.log_start()) {
             return Ok(start);
         }
-        // The start can skip the offsets before the first record.
-        let plan = log.plan_read(log.log_start(), leader.high_watermark(), 1)?;
+        // The start can skip the offsets before the first record, which may have empty batches.
+        let (mut skipped, high_watermark) = (log.log_start(), leader.high_watermark());
         drop(state);
-        let first = plan.read()?;
-        let removes_nothing = first_record_offset(&first.pieces.concat()).is_some_and(|first| start <= first);
-        Ok(if removes_nothing { start } else { expired_end })
+        while skipped < start {
+            let plan = self.partition.lock_with_log().running()?.log.plan_read(skipped, high_watermark, 1)?;
+            match first_record_offset(&plan.read()?.pieces.concat()) {
+                Some(first) if first > skipped => skipped = first,
+                _ => return Ok(expired_end),
+            }
+        }
+        Ok(start)
     }
 
     /// Sets the start offset of an imported log, which may fall inside its first batch. All records
@@ -303,6 +308,29 @@ mod tests {
         while partition.flush() {}
         assert_eq!(Import::new(&partition).set_start(Offset(7)), Ok(()));
         assert_eq!(partition.lock().running().unwrap().log.log_start(), Offset(7));
+    }
+
+    #[test]
+    fn a_copy_can_begin_at_an_offset_above_32_bits() {
+        const START: Offset = Offset(5_000_000_000);
+        for protection in ["false", "true"] {
+            let settings =
+                [("read.only", "true"), ("deletion.protection", protection), ("retention.ms", "-1")];
+            let partition = leader(&SimDisk::new(), &settings);
+            let import = Import::new(&partition);
+            let batch = stored(START.0, 0, false);
+            assert_eq!(import.append(Offset(0), &batch.clone().into()), Ok(START + 1));
+            assert_eq!(import.finish(START + 1), Ok(START + 2));
+            while partition.flush() {}
+            assert_eq!(import.set_start(START), Ok(()));
+            let plan = {
+                let mut state = partition.lock();
+                let log = &state.running().unwrap().log;
+                assert_eq!(log.log_start(), START);
+                log.plan_read(START, START + 1, 1).unwrap()
+            };
+            assert_eq!(plan.read().unwrap().pieces.concat(), batch);
+        }
     }
 
     #[test]

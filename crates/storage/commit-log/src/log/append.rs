@@ -4,7 +4,7 @@ use bytes::Bytes;
 use common::{LeaderEpoch, Offset};
 use record_batch::{
     Batch, BatchError, BatchHeader, HEADER_BYTES, InvalidBatch, LeaderTime, RecordCheck, TimestampType,
-    validate, validate_header,
+    encode_placeholder, validate, validate_header,
 };
 
 use super::{Log, TransactionGuard, consistency::is_compacted, recovery_point::Snapshot, tail::EncodedBatch};
@@ -26,6 +26,12 @@ const PENDING_SNAPSHOT_BYTES_MAX: usize = 64 * 1024;
 
 /// After this many rounds, a log may end a small segment even if other logs use up the allowance.
 const RAPID_ROUNDS: usize = 60;
+
+/// The largest distance between the base of a segment and one of its offsets.
+const OFFSET_DELTA_MAX: i64 = i32::MAX as i64;
+
+/// The most offsets that one append may skip. They take 4,096 segments.
+const GAP_MAX: i64 = 1 << 43;
 
 /// Prepares a batch for [`Log::append`] that is a slice of a buffer with `buffer_bytes`. The log
 /// caches a large batch without a copy, which would keep the whole buffer in memory.
@@ -110,6 +116,14 @@ pub enum ReplicaError {
         /// Smallest valid offset.
         end: Offset,
     },
+    /// A batch begins too far after the end of the log.
+    #[error("the batch at offset {base} is too far after offset {end}; the maximum is {GAP_MAX} offsets")]
+    TooFar {
+        /// Base offset of the batch.
+        base: Offset,
+        /// End offset of the log.
+        end: Offset,
+    },
     /// A batch has an older epoch than a record before it.
     #[error("the batch at offset {base} has leader epoch {epoch}, but an earlier record has epoch {latest}")]
     EpochWentBack {
@@ -185,7 +199,8 @@ impl Log {
         let records = copy.as_ref().unwrap_or(records);
         let mut lacks_batches = false;
         let begins_at = self.begins_within(records);
-        let mut end = begins_at.unwrap_or_else(|| self.log_end());
+        let first_end = begins_at.unwrap_or_else(|| self.log_end());
+        let mut end = first_end;
         let mut latest = self.latest_epoch();
         for batch in Batch::all(records) {
             let batch = match batch {
@@ -198,6 +213,9 @@ impl Log {
             let base = header.base_offset;
             if base < end {
                 return Err(ReplicaError::NotNext { base, end });
+            }
+            if base - first_end > GAP_MAX {
+                return Err(ReplicaError::TooFar { base, end: first_end });
             }
             if let Some(latest) = latest.filter(|latest| header.leader_epoch < *latest) {
                 return Err(ReplicaError::EpochWentBack { base, epoch: header.leader_epoch, latest });
@@ -218,6 +236,7 @@ impl Log {
         }
         let mut has_large = false;
         for batch in Batch::all(records).map_while(Result::ok) {
+            self.bridge_gap(batch.header())?;
             let bytes = batch.bytes();
             let is_large = keeps_buffer(bytes);
             has_large |= is_large;
@@ -231,6 +250,21 @@ impl Log {
             self.tail.clear();
         }
         Ok(self.log_end())
+    }
+
+    /// Appends empty batches until `next` fits into a segment that begins at the log end. A gap
+    /// between segments would mean that a file was lost. Only imports have such distances.
+    fn bridge_gap(&mut self, next: &BatchHeader) -> Result<(), ReplicaError> {
+        while let end = self.log_end()
+            && next.last_offset() - end > OFFSET_DELTA_MAX
+        {
+            let base_offset = Offset((end.0 + OFFSET_DELTA_MAX).min(next.base_offset.0 - 1));
+            let bytes = encode_placeholder(&BatchHeader { base_offset, last_offset_delta: 0, ..*next });
+            let head = Bytes::from(bytes.map_err(|_| ReplicaError::TooFar { base: next.base_offset, end })?);
+            let summary = BatchSummary::of(&Batch::split_first(&head)?.0)?;
+            self.push_batch(&summary, EncodedBatch { end: base_offset + 1, head, body: Bytes::new() });
+        }
+        Ok(())
     }
 
     /// Returns the first batch's base offset if this log is empty and its end offset falls within
@@ -319,7 +353,7 @@ impl Log {
     fn push_batch(&mut self, applied: &BatchSummary, batch: EncodedBatch) {
         let header = &applied.header;
         if !self.fits_last_segment(header) {
-            self.roll(self.next_base(header));
+            self.roll(self.log_end());
         }
         self.mark_new_segment(header);
         let is_predictable = self.log_end() == header.base_offset
@@ -347,14 +381,6 @@ impl Log {
         self.positions.advance_end(batch.end);
         self.recovery.appended(batch.len());
         self.tail.push(batch);
-    }
-
-    /// Returns the base offset for a new segment that begins with this batch. This is normally the
-    /// log end offset, so that a gap between segments always indicates loss. If the batch is too
-    /// far past the log end, returns the batch's own base offset.
-    fn next_base(&self, header: &BatchHeader) -> Offset {
-        let end = self.log_end();
-        if i32::try_from(header.last_offset() - end).is_ok() { end } else { header.base_offset }
     }
 
     fn fits_last_segment(&self, header: &BatchHeader) -> bool {

@@ -103,6 +103,56 @@ fn the_last_record_of_each_key_keeps_its_offset() {
     check(&log, &model);
 }
 
+/// The index stores offsets in 32 bits. With 1,000 commits a second, a log passes them in 50 days.
+#[test]
+fn records_that_are_billions_of_offsets_apart_stay_readable() {
+    let disk = SimDisk::new();
+    let (mut log, _) = open(&disk, options()).unwrap();
+    let offsets = [0, (1 << 31) - 1, 1 << 31, (1 << 32) - 1, 1 << 32, (1 << 32) + (1 << 30), 1 << 35];
+    let expected = offsets.map(|offset: i64| (offset, offset.to_string().into_bytes(), Some(b"1".to_vec())));
+    for (offset, key, value) in &expected {
+        let batch = BatchBuilder::default().record(0, Some(key), value.as_deref()).build(Offset(*offset));
+        log.append_replicated(&batch.unwrap().into()).unwrap();
+    }
+    let filler = record(b"filler", Some(&[0; 3_900]));
+    append(&mut log, &[filler.clone(), filler], EPOCH).unwrap();
+    log.flush().unwrap();
+    let mut job = log.plan_compaction(&ALWAYS, 0, log.log_end()).unwrap().unwrap();
+    while let Some(step) = job.next_step() {
+        assert!(log.install_compacted(step.unwrap()).unwrap());
+    }
+    assert_eq!(records(&log), expected);
+    log.close().unwrap();
+    let (log, _) = open(&disk, options()).unwrap();
+    assert_eq!(records(&log), expected);
+    for offset in offsets.map(Offset) {
+        let bytes = read_all(&log, offset, 1 << 20).unwrap();
+        assert_eq!(Batch::split_first(&bytes).unwrap().0.header().base_offset, offset);
+    }
+}
+
+/// The restore of an old topic appends such a batch to a new log, and sets the log start later.
+#[test]
+fn the_first_batch_can_be_billions_of_offsets_after_the_log_start() {
+    for offset in [1_000, (1 << 31) - 1, 1 << 31, 1 << 32, 5_000_000_000, 1 << 40] {
+        let disk = SimDisk::new();
+        let (mut log, _) = open(&disk, options()).unwrap();
+        let batch = BatchBuilder::default().record(0, Some(b"a"), Some(b"1")).build(Offset(offset));
+        assert_eq!(log.append_replicated(&batch.unwrap().into()).unwrap(), Offset(offset + 1));
+        log.flush().unwrap();
+        let expected = [(offset, b"a".to_vec(), Some(b"1".to_vec()))];
+        assert_eq!(records(&log), expected);
+        log.close().unwrap();
+        let (log, _) = open(&disk, options()).unwrap();
+        assert_eq!((log.log_end(), log.missing()), (Offset(offset + 1), &[][..]));
+        assert_eq!(records(&log), expected);
+    }
+    let (mut log, _) = open(&SimDisk::new(), options()).unwrap();
+    let batch = BatchBuilder::default().record(0, None, None).build(Offset(i64::MAX - 1)).unwrap();
+    assert!(matches!(log.append_replicated(&batch.into()), Err(crate::ReplicaError::TooFar { .. })));
+    assert_eq!(log.log_end(), Offset(0));
+}
+
 #[test]
 fn a_step_without_space_fails_and_leaves_no_files() {
     let disk = SimDisk::new();
