@@ -155,6 +155,15 @@ mod tests {
     }
 
     #[test]
+    fn the_highest_epoch_is_followed_by_1() {
+        let mut session = FetchSession { id: 77, epoch: i32::MAX - 1, ..FetchSession::default() };
+        for epoch in [i32::MAX, 1, 2] {
+            session.on_response(77);
+            assert_eq!(next_request(&mut session, &[]), (77, epoch, vec![], vec![]));
+        }
+    }
+
+    #[test]
     fn after_an_error_all_partitions_are_named_again() {
         let mut session = FetchSession::default();
         let all = [(1, 0, 10)];

@@ -371,6 +371,12 @@ mod tests {
 
     use super::*;
 
+    /// With 1,000 fetches a second, a consumer reaches it in 25 days.
+    #[test]
+    fn the_highest_epoch_is_followed_by_1() {
+        assert_eq!([1, i32::MAX - 1, i32::MAX].map(next_epoch), [2, i32::MAX, 1]);
+    }
+
     #[test]
     fn idle_partitions_are_read_again_only_after_a_change() {
         let configs = [].into();
