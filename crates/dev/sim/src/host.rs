@@ -18,7 +18,7 @@ use tokio::{
 };
 use transport::simulation::{Connecting, SimulatedHost, SimulatedListener, run_on};
 
-use crate::{logs, network::Network};
+use crate::{logs, network::Network, speed, usage::CpuUsage};
 
 /// The wall clock at the start of each simulation: 2026-01-01.
 const START_UNIX_MS: u64 = 1_767_225_600_000;
@@ -27,6 +27,8 @@ const START_UNIX_MS: u64 = 1_767_225_600_000;
 pub(crate) struct Host {
     environment: Arc<Environment>,
     process: Option<Process>,
+    /// The real CPU time of the steps, if it is measured.
+    pub(crate) cpu: Option<CpuUsage>,
 }
 
 /// The network and the wall clock of a machine.
@@ -87,6 +89,7 @@ impl Host {
                 slow_until_ms,
             }),
             process: None,
+            cpu: None,
         }
     }
 
@@ -157,10 +160,21 @@ impl Host {
             }
             sleep_until(end).await;
         };
+        let measured = self.cpu.as_mut().map(|usage| (usage, speed::cpu_time()));
         run_on(Arc::clone(&self.environment) as Arc<dyn SimulatedHost>, || match &process.script {
             Some(script) => script.block_on(&process.runtime, step),
             None => process.runtime.block_on(step),
         });
+        if let Some((usage, before)) = measured {
+            usage.add_step(speed::cpu_time().saturating_sub(before));
+        }
+    }
+
+    /// Lets the monotonic clock jump in the next step, as after a pause of this length.
+    pub(crate) fn skip(&mut self, ms: u64) {
+        if let Some(process) = &mut self.process {
+            process.missed_ms += ms;
+        }
     }
 
     /// Kills the process. The simulated operating system closes its connections.

@@ -52,12 +52,14 @@ mod streams;
 mod topic_client;
 mod topics;
 mod triggers;
+mod usage;
 mod waiting;
 mod workload;
 
 pub use gray_failures::GrayFailure;
-pub use scenario::{SimCluster, Stopwatch, eventually, scenario, scenario_with_nodes, sleep_ms};
+pub use scenario::{SimCluster, Stopwatch, eventually, report, scenario, scenario_with_nodes, sleep_ms};
 pub use servers::{BrokerFile, BrokerFiles};
+pub use usage::{CpuUsage, LinkUsage, Usage};
 
 #[derive(Parser)]
 #[command(name = "cargo xtask sim", about = "Simulates a cluster from one seed")]

@@ -38,8 +38,13 @@ impl fmt::Display for Speed {
 
 /// Returns the CPU time of this process in milliseconds.
 pub(crate) fn cpu_ms() -> u64 {
-    let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) else { return 0 };
-    u64::try_from((usage.user_time() + usage.system_time()).num_milliseconds()).unwrap_or(0)
+    runtime::clock::as_ms(cpu_time())
+}
+
+/// Returns the CPU time of this process.
+pub(crate) fn cpu_time() -> Duration {
+    let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) else { return Duration::ZERO };
+    Duration::from_micros((usage.user_time() + usage.system_time()).num_microseconds().unsigned_abs())
 }
 
 #[cfg(test)]

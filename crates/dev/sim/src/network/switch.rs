@@ -18,7 +18,7 @@ use super::{
     links::{Links, SMALL_PACKET_BYTES},
     wakeups::Wakeups,
 };
-use crate::events::EventHash;
+use crate::{events::EventHash, usage::LinkUsage};
 
 /// The first ephemeral port.
 const FIRST_FREE_PORT: u16 = 32_768;
@@ -43,6 +43,8 @@ pub(super) struct NetworkState {
     /// A host whose connections appear to come from the loopback address.
     pub(super) local_host: Option<Ipv4Addr>,
     hash: EventHash,
+    /// The bytes that each host has sent to each other one, if they are measured.
+    sent_bytes: Option<BTreeMap<(Ipv4Addr, Ipv4Addr), u64>>,
 }
 
 /// The connections waiting to be accepted.
@@ -72,6 +74,7 @@ impl Network {
             listeners: BTreeMap::new(),
             local_host: None,
             hash: EventHash::default(),
+            sent_bytes: None,
         }))
     }
 
@@ -99,6 +102,19 @@ impl Network {
     /// Returns a hash of everything that was delivered.
     pub(crate) fn hash(&self) -> u64 {
         self.state().hash.value()
+    }
+
+    /// Returns the traffic since the previous call, and the open connections.
+    pub(crate) fn take_usage(&self) -> BTreeMap<(Ipv4Addr, Ipv4Addr), LinkUsage> {
+        let mut state = self.state();
+        let sent = state.sent_bytes.replace(BTreeMap::new()).into_iter().flatten();
+        let mut links: BTreeMap<_, _> =
+            sent.map(|(link, bytes)| (link, LinkUsage { bytes, connections: 0 })).collect();
+        for connection in state.connections.values() {
+            let is_open = connection.end(Side::Client).is_open && connection.end(Side::Server).is_open;
+            links.entry(link(connection, Side::Server)).or_default().connections += u64::from(is_open);
+        }
+        links
     }
 
     /// Holds back all data from one host to another until `until_ms`.
@@ -204,6 +220,9 @@ impl NetworkState {
         let link = link(connection, to);
         if self.off.contains(&link.0) {
             return;
+        }
+        if let (Some(sent), Segment::Data(bytes)) = (&mut self.sent_bytes, &segment) {
+            *sent.entry(link).or_default() += bytes.len() as u64;
         }
         let loss_ms = self.links.lose(link);
         let statistics = &mut connection.end_mut(to.other()).statistics;

@@ -8,9 +8,6 @@ use settings::services_json::ClusterConfig;
 use super::sim_cluster::{FOREVER_MS, SimCluster};
 use crate::{child, entropy, plan::Plan, simulation::Simulation};
 
-/// A script that runs for longer than this fails. It probably waits for an event that never occurs.
-const DURATION_MAX_MS: u64 = 11 * 60 * 1_000;
-
 /// The script of a scenario.
 pub(super) type Script = Box<dyn FnOnce(SimCluster) -> Pin<Box<dyn Future<Output = ()>>> + Send>;
 
@@ -51,7 +48,7 @@ fn drive(simulation: &mut Simulation<'_>, cluster: &SimCluster, script: Script) 
     };
     simulation.clients.start_script(main).map_err(|error| format!("cannot start a runtime: {error}"))?;
     while !has_ended.get() {
-        if simulation.now_ms >= DURATION_MAX_MS {
+        if simulation.now_ms >= cluster.deadline_ms() {
             return Err("the script does not end".to_owned());
         }
         simulation.step().map_err(|failure| failure.message)?;

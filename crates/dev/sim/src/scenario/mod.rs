@@ -12,6 +12,6 @@ mod process;
 mod sim_cluster;
 mod time;
 
-pub use process::{scenario, scenario_with_nodes};
+pub use process::{report, scenario, scenario_with_nodes};
 pub use sim_cluster::SimCluster;
 pub use time::{Stopwatch, eventually, sleep_ms};

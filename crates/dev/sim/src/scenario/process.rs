@@ -32,6 +32,9 @@ const LOG: &str = "DMQ_SIM_LOG";
 /// The start of the line that the process prints after a scenario has passed.
 const PASSED: &str = "event hash ";
 
+/// The start of a line with a result.
+const REPORT: &str = "report: ";
+
 /// The number of lines that a failed test prints.
 const LINES_MAX: usize = 150;
 
@@ -65,6 +68,11 @@ pub fn scenario_with_nodes(nodes: u16, script: impl AsyncFnOnce(&SimCluster) + S
     }
 }
 
+/// Prints a result of a scenario. Unlike the logs, it is also shown if the test passes.
+pub fn report(line: &str) {
+    eprintln!("{REPORT}{line}");
+}
+
 fn run_test_in_child() {
     let thread = thread::current();
     let test = thread.name().expect("the thread of a test has its name");
@@ -75,6 +83,7 @@ fn run_test_in_child() {
     if env::var_os(LOG).is_some() {
         eprint!("{logs}");
     }
+    logs.lines().filter_map(|line| line.strip_prefix(REPORT)).for_each(|line| println!("{line}"));
     // The binary also succeeds if no test has the name.
     let hash = logs.lines().rfind(|line| line.starts_with(PASSED));
     if let Some(hash) = hash.filter(|_| output.status.success()) {

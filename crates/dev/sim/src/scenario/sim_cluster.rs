@@ -1,7 +1,8 @@
 //! [`SimCluster`]: the servers and the network, as the script of a scenario controls them.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
     fs,
     net::Ipv4Addr,
     panic::Location,
@@ -12,7 +13,7 @@ use std::{
 use broker::Settings;
 use kafka_client::Address;
 use metadata_client::{Call, HttpClient, HttpRequest, MetadataClient, MetadataClientOptions, api};
-use metadata_node::simulation::{MemoryDatabase, MemoryFault};
+use metadata_node::simulation::{MemoryDatabase, MemoryFault, NodeState};
 use settings::services_json::ClusterConfig;
 use tokio::sync::oneshot;
 
@@ -26,10 +27,14 @@ use crate::{
     plan::Plan,
     servers::{BrokerFiles, BrokerServer, MetadataServer, Server, broker::load_settings},
     simulation::Simulation,
+    usage::{CpuUsage, Usage},
 };
 
 /// The duration of a fault that only the script ends.
 pub(super) const FOREVER_MS: u64 = u64::MAX / 2;
+
+/// A script that runs for longer than this fails. It probably waits for an event that never occurs.
+const DURATION_MAX_MS: u64 = 11 * 60 * 1_000;
 
 type Change = Box<dyn FnOnce(&mut Simulation<'_>)>;
 
@@ -43,6 +48,7 @@ pub struct SimCluster {
     /// The changes for the end of this step. The script runs inside of a step, where it cannot end
     /// the runtime of another host.
     changes: Rc<RefCell<Vec<Change>>>,
+    deadline_ms: Rc<Cell<u64>>,
     config: ClusterConfig,
     directory: PathBuf,
     metadata: MetadataClient,
@@ -56,7 +62,59 @@ impl SimCluster {
             config.metadata_urls(),
             MetadataClientOptions::default(),
         );
-        Self { changes: Rc::default(), config, directory: directory.to_owned(), metadata }
+        let deadline_ms = Rc::new(Cell::new(DURATION_MAX_MS));
+        Self { changes: Rc::default(), deadline_ms, config, directory: directory.to_owned(), metadata }
+    }
+
+    /// Returns the time at which the script must have ended.
+    pub(super) fn deadline_ms(&self) -> u64 {
+        self.deadline_ms.get()
+    }
+
+    /// Lets the script run for this much longer.
+    pub fn extend_deadline(&self, by_ms: u64) {
+        self.deadline_ms.update(|deadline_ms| deadline_ms + by_ms);
+    }
+
+    /// Advances the wall clock and the monotonic clock of all hosts in one step. The servers and
+    /// the clients see a pause, so `RunningClock` does not advance.
+    pub async fn skip_time(&self, ms: u64) {
+        self.extend_deadline(ms);
+        self.fault(format!("{ms} ms are skipped"), move |simulation| {
+            simulation.now_ms += ms;
+            simulation.clients.skip(ms);
+            simulation.machines.iter_mut().for_each(|machine| machine.host.skip(ms));
+        })
+        .await;
+    }
+
+    /// Returns the work of the hosts since the previous call. The next call will report the CPU
+    /// time of the servers in `timed`, which costs two system calls for each in each step.
+    pub async fn take_usage(&self, timed: &[u16]) -> Usage {
+        let timed = timed.to_vec();
+        self.change(move |simulation| {
+            let cpu = simulation.machines.iter_mut().filter_map(|machine| {
+                let next = timed.contains(&machine.id).then(CpuUsage::default);
+                Some((machine.id, std::mem::replace(&mut machine.host.cpu, next)?))
+            });
+            let cpu = cpu.collect();
+            let ids: BTreeMap<_, _> = simulation.machines.iter().map(|it| (address(it.id), it.id)).collect();
+            let links = simulation.network.take_usage().into_iter();
+            let links =
+                links.filter_map(|((from, to), usage)| Some(((*ids.get(&from)?, *ids.get(&to)?), usage)));
+            Usage { links: links.collect(), cpu }
+        })
+        .await
+    }
+
+    /// Returns the controller and its state, without a request that would add to its work.
+    pub async fn observe_controller(&self) -> Option<(u16, NodeState)> {
+        self.change(|simulation| {
+            let states =
+                simulation.machines.iter().filter_map(|machine| Some((machine.id, machine.state()?)));
+            states.filter(|(_, state)| state.is_leader).max_by_key(|(_, state)| state.term)
+        })
+        .await
     }
 
     /// Applies the changes that the script has requested in the last step.
