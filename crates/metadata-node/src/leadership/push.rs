@@ -63,7 +63,7 @@ impl MetadataPushes {
 
     /// Starts the pushes that are due. Returns when to call this again, if that is already known.
     pub(super) fn start_due(&mut self, context: &LeaderContext) -> Option<Instant> {
-        let (version, due) = context.consensus.read(|state| {
+        let (version, mut due) = context.consensus.read(|state| {
             let due = state.brokers().filter(|broker| self.is_due(broker, state.version()));
             (state.version(), due.cloned().collect::<Vec<_>>())
         });
@@ -75,6 +75,8 @@ impl MetadataPushes {
             return Some(self.next_round);
         }
         self.next_round = now + PUSH_PAUSE;
+        // In the order of their ids, the same brokers would take all places after each change.
+        due.sort_by_key(|broker| self.brokers.get(&broker.broker_id).and_then(|state| state.version));
         let free = PUSHES_MAX.saturating_sub(self.in_flight.len());
         for broker in due.into_iter().take(free) {
             self.start(context, &broker, version);
