@@ -20,7 +20,7 @@ use crate::{
     disk::read_exact_at,
     error::DiskError,
     journal::LogId,
-    log::{CleanedOffsets, FileSwap, UnappliedLoss},
+    log::{CleanedOffsets, FileSwap, Leftovers, UnappliedLoss},
     open_files::OpenFiles,
     segment::Segment,
 };
@@ -198,7 +198,7 @@ impl Checkpoint {
         body.extend_from_slice(&self.incarnation.to_be_bytes());
         for section in [
             self.segments.as_deref().map(encode_segments),
-            self.cleaned.map(|it| [it.until.0, it.highest.0].map(i64::to_be_bytes).concat()),
+            self.cleaned.map(encode_cleaned),
             self.swap.as_deref().map(FileSwap::encode),
             self.unapplied.as_deref().map(UnappliedLoss::encode),
             self.inconsistency.as_deref().map(|reason| reason.as_bytes().to_vec()),
@@ -237,10 +237,7 @@ impl Checkpoint {
         if !is_format_1 {
             found.incarnation = reader.u32()?;
             read_section(&mut reader, &mut found.segments, decode_segments)?;
-            read_section(&mut reader, &mut found.cleaned, |bytes| {
-                let mut reader = Reader::new(bytes);
-                Some(CleanedOffsets { until: Offset(reader.i64()?), highest: Offset(reader.i64()?) })
-            })?;
+            read_section(&mut reader, &mut found.cleaned, decode_cleaned)?;
             read_section(&mut reader, &mut found.swap, |it| FileSwap::decode(it).map(Box::new))?;
             read_section(&mut reader, &mut found.unapplied, |it| UnappliedLoss::decode(it).map(Box::new))?;
             read_section(&mut reader, &mut found.inconsistency, |it| str::from_utf8(it).ok().map(Box::from))?;
@@ -320,6 +317,24 @@ fn read_section<T>(
         *value = Some(decode(reader.take_slice(len)?)?);
     }
     Some(())
+}
+
+fn encode_cleaned(CleanedOffsets { until, highest, leftovers }: CleanedOffsets) -> Vec<u8> {
+    let mut out = [until.0, highest.0].map(i64::to_be_bytes).concat();
+    if leftovers != Leftovers::default() {
+        out.extend([leftovers.bytes.to_be_bytes(), leftovers.expire_ms.to_be_bytes()].concat());
+    }
+    out
+}
+
+fn decode_cleaned(bytes: &[u8]) -> Option<CleanedOffsets> {
+    let mut reader = Reader::new(bytes);
+    let (until, highest) = (Offset(reader.i64()?), Offset(reader.i64()?));
+    let mut leftovers = Leftovers::default();
+    if !reader.is_empty() {
+        leftovers = Leftovers { bytes: u64::from_be_bytes(reader.take()?), expire_ms: reader.i64()? };
+    }
+    Some(CleanedOffsets { until, highest, leftovers })
 }
 
 fn encode_segments(segments: &[ListedSegment]) -> Vec<u8> {
@@ -497,7 +512,11 @@ mod tests {
             derived: encode_derived(&DerivedState::default()),
             segments: Some(vec![ListedSegment { base: Offset(2), size: 70, header_check: 5 }]),
             incarnation: 7,
-            cleaned: Some(CleanedOffsets { until: Offset(1), highest: Offset(2) }),
+            cleaned: Some(CleanedOffsets {
+                until: Offset(1),
+                highest: Offset(2),
+                leftovers: Leftovers { bytes: 3, expire_ms: 4 },
+            }),
             swap: Some(Box::new(FileSwap {
                 old: vec![Offset(2), Offset(7)],
                 new: vec![Offset(2)],

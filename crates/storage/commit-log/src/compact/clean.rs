@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use common::{LeaderEpoch, Offset};
 use record_batch::{
-    Batch, BatchError, BuildError, CompactedBatchBuilder, ProducerId, Record, RecordStream, buffer_bytes_max,
-    encode_placeholder, encode_without_records,
+    Batch, BatchError, BuildError, CompactedBatchBuilder, HEADER_BYTES, ProducerId, Record, RecordStream,
+    buffer_bytes_max, encode_placeholder, encode_without_records,
 };
 
 use super::{OffsetMap, TransactionCleaner};
@@ -64,6 +64,8 @@ pub(crate) struct Cleaner {
     pub(crate) keep_markers_from: Offset,
     /// The leader epoch of the previous batch.
     pub(crate) leader_epoch: LeaderEpoch,
+    /// The size of the tombstones, markers and empty batches that only a later compaction removes.
+    pub(crate) leftover_bytes: u64,
 }
 
 impl Cleaner {
@@ -104,34 +106,40 @@ impl Cleaner {
                 .zip(self.now_ms)
                 .is_some_and(|(horizon_ms, now_ms)| horizon_ms <= now_ms);
         let is_obsolete = is_unneeded && (!is_control || horizon_passed);
-        let mut kept = 0;
-        let mut has_tombstones = false;
+        let mut kept = 0_i32;
+        let mut tombstones = 0;
         if !is_obsolete {
             let mut records = stream(batch)?;
             while let Some(record) = records.next() {
                 let record = record?;
                 if is_control || self.is_needed(&record, horizon_passed) {
-                    has_tombstones |= !is_control && record.value.is_none() && record.offset < self.map.end();
+                    tombstones +=
+                        u64::from(!is_control && record.value.is_none() && record.offset < self.map.end());
                     kept += 1;
                 }
             }
         }
         if kept == 0 {
-            return if !self.is_last_of_producer(&applied) {
-                Ok(CleanedBatch::Removed)
-            } else if header.record_count == 0 {
+            if !self.is_last_of_producer(&applied) {
+                return Ok(CleanedBatch::Removed);
+            }
+            self.leftover_bytes += HEADER_BYTES as u64;
+            return if header.record_count == 0 {
                 Ok(CleanedBatch::Unchanged)
             } else {
                 Ok(CleanedBatch::Replaced(encode_without_records(header)?))
             };
         }
-        let needs_horizon =
-            (has_tombstones || (is_control && is_unneeded)) && header.delete_horizon_ms().is_none();
+        let leftovers = tombstones + u64::from(is_control && is_unneeded);
+        // Records may be compressed together, so each counts as an equal share of its batch.
+        let share_of = |bytes: &[u8]| bytes.len() as u64 * leftovers / u64::from(kept.unsigned_abs());
+        let needs_horizon = leftovers > 0 && header.delete_horizon_ms().is_none();
         let horizon_ms = self
             .now_ms
             .filter(|_| needs_horizon)
             .map(|now_ms| now_ms.saturating_add(self.delete_retention_ms));
         if horizon_ms.is_none() && kept == header.record_count {
+            self.leftover_bytes += share_of(batch.bytes());
             return Ok(CleanedBatch::Unchanged);
         }
         let mut builder = CompactedBatchBuilder::new(header, horizon_ms)?;
@@ -142,7 +150,9 @@ impl Cleaner {
                 builder.keep(&record, bytes)?;
             }
         }
-        Ok(CleanedBatch::Replaced(builder.build()?))
+        let cleaned = builder.build()?;
+        self.leftover_bytes += share_of(&cleaned);
+        Ok(CleanedBatch::Replaced(cleaned))
     }
 
     fn is_needed(&self, record: &Record<'_>, horizon_passed: bool) -> bool {

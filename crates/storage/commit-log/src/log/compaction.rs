@@ -73,15 +73,34 @@ pub(crate) struct CleanedOffsets {
     pub(crate) until: Offset,
     /// The highest value of `until` so far. Only a truncation lowers it.
     pub(crate) highest: Offset,
+    /// The leftovers below `until`.
+    pub(crate) leftovers: Leftovers,
+}
+
+/// The tombstones, markers and empty batches that a compaction had to keep.
+///
+/// They count as uncompacted once they have expired. Otherwise, a log that consists of them would
+/// wait longer for each compaction, and grow forever.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Leftovers {
+    pub(crate) bytes: u64,
+    /// The time from which a compaction can remove them, in Unix ms.
+    pub(crate) expire_ms: i64,
+}
+
+impl Leftovers {
+    fn expired_bytes(self, now_ms: Option<i64>) -> u64 {
+        if now_ms >= Some(self.expire_ms) { self.bytes } else { 0 }
+    }
 }
 
 impl CleanedOffsets {
-    pub(super) fn moved_to(self, until: Offset) -> Self {
-        Self { until, highest: self.highest.max(until) }
+    pub(super) fn moved_to(self, until: Offset, leftovers: Leftovers) -> Self {
+        Self { until, highest: self.highest.max(until), leftovers }
     }
 
     pub(crate) fn truncated(self, end: Offset) -> Self {
-        Self { until: self.until.min(end), highest: self.highest.min(end) }
+        Self { until: self.until.min(end), highest: self.highest.min(end), ..self }
     }
 }
 
@@ -112,6 +131,8 @@ pub struct CompactionJob {
     /// All segments that may be compacted, beginning at the start of the log.
     segments: Vec<Segment>,
     first_dirty: Offset,
+    /// The size of the expired [`Leftovers`] below `first_dirty`.
+    expired_bytes: u64,
     /// The offset up to which all replicas are compacted.
     compacted_everywhere: Offset,
     /// Each producer's last batch as of the recovery point. Later batches may not survive a crash.
@@ -136,7 +157,7 @@ pub struct CompactionStep {
     /// Markers of aborted transactions that have no batches left.
     unneeded_markers: Vec<Offset>,
     /// Set in the last step: everything below this offset was compacted.
-    cleaned: Option<Offset>,
+    cleaned: Option<(Offset, Leftovers)>,
     /// Size of the batches that were read.
     pub read_bytes: u64,
     /// Size of the batches that were kept.
@@ -153,7 +174,9 @@ impl CompactionStep {
 impl CompactionJob {
     /// Returns the job if the dirty ratio or the maximum lag requires it. Reads indexes.
     pub fn if_due(self) -> Result<Option<Self>, LogError> {
-        if dirty_ratio(&self.segments, self.first_dirty) >= Some(self.settings.min_dirty_ratio) {
+        if dirty_ratio(&self.segments, self.first_dirty, self.expired_bytes)
+            >= Some(self.settings.min_dirty_ratio)
+        {
             return Ok(Some(self));
         }
         let Some(now_ms) = self.now_ms else { return Ok(None) };
@@ -215,7 +238,8 @@ impl CompactionJob {
             kept_bytes: 0,
         };
         if group.is_empty() {
-            step.cleaned = Some(end);
+            let expire_ms = self.now_ms.unwrap_or(0).saturating_add(self.settings.delete_retention_ms);
+            step.cleaned = Some((end, Leftovers { bytes: cleaner.leftover_bytes, expire_ms }));
             return Ok(step);
         }
         self.processed += group.len();
@@ -261,6 +285,7 @@ impl CompactionJob {
             keep_tombstones_from: self.compacted_everywhere,
             keep_markers_from: if may_remove_markers { self.compacted_everywhere } else { Offset(0) },
             leader_epoch: LeaderEpoch::default(),
+            leftover_bytes: 0,
             map,
             transactions: TransactionCleaner::new(self.aborted.clone()),
             producers: self.producers.clone(),
@@ -345,12 +370,14 @@ impl CompactionJob {
     }
 }
 
-/// Returns the fraction of the bytes that is not compacted. `None` if all are compacted.
+/// Returns the fraction of the bytes that is not compacted or has expired. `None` if all are
+/// compacted, so that an idle log causes no work.
 #[allow(clippy::cast_precision_loss, reason = "the ratio does not have to be exact")]
-fn dirty_ratio(segments: &[Segment], first_dirty: Offset) -> Option<f64> {
+fn dirty_ratio(segments: &[Segment], first_dirty: Offset, expired_bytes: u64) -> Option<f64> {
     let size = |segment: &Segment| u64::from(segment.size);
     let dirty: u64 = segments.iter().filter(|segment| segment.end > first_dirty).map(size).sum();
-    (dirty > 0).then(|| dirty as f64 / segments.iter().map(size).sum::<u64>() as f64)
+    let total: u64 = segments.iter().map(size).sum();
+    (dirty > 0).then(|| dirty.saturating_add(expired_bytes).min(total) as f64 / total as f64)
 }
 
 /// Returns the error for a batch that the broker [lacks the memory](lacks_memory) to compact.
@@ -459,7 +486,8 @@ impl Log {
         let first_dirty =
             self.compacted_until().max(self.segments.first().map_or(Offset(0), |first| first.base));
         let has_max_lag = settings.max_lag_ms < i64::MAX;
-        if !dirty_ratio(&segments, first_dirty)
+        let expired_bytes = self.compaction.cleaned.leftovers.expired_bytes(now_ms);
+        if !dirty_ratio(&segments, first_dirty, expired_bytes)
             .is_some_and(|ratio| ratio >= settings.min_dirty_ratio || has_max_lag)
         {
             return Ok(None);
@@ -477,6 +505,7 @@ impl Log {
             producers: checkpoint.derived().unwrap_or_default().producers.last_batches(),
             segments,
             first_dirty,
+            expired_bytes,
             compacted_everywhere: Offset(i64::MAX),
             cleaner: None,
             processed: 0,

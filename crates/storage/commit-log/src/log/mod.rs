@@ -80,7 +80,7 @@ pub use transaction_guards::TransactionGuard;
 pub use transactional::TransactionMarker;
 pub use write_behind::{WriteJob, WriteResult};
 
-pub(crate) use compaction::CleanedOffsets;
+pub(crate) use compaction::{CleanedOffsets, Leftovers};
 pub(crate) use file_swap::FileSwap;
 pub(crate) use open::format_1::is_small_file;
 pub(crate) use start_over::OLD_SUFFIX;

@@ -279,7 +279,7 @@ impl Log {
         self.begin_changes()?;
         if self.compacted_until() > range.start {
             // Not `range.start`: the rule for markers assumes that later records replaced none.
-            self.set_cleaned(self.compaction.cleaned.moved_to(Offset(0)))?;
+            self.set_cleaned(self.compaction.cleaned.moved_to(Offset(0), super::Leftovers::default()))?;
         }
         if self.segments.last().is_some_and(|last| last.base < range.end) {
             // Only the last segment accepts appends, and only the others can be replaced.

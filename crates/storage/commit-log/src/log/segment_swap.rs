@@ -10,7 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common::Offset;
 
-use super::{Log, compaction::CleanedOffsets, file_swap::FileSwap, state::JobContext};
+use super::{
+    Log,
+    compaction::{CleanedOffsets, Leftovers},
+    file_swap::FileSwap,
+    state::JobContext,
+};
 use crate::{
     checkpoint::ListedSegment,
     error::{DiskError, Fence, LogError},
@@ -47,7 +52,7 @@ pub(super) struct CompactionProgress {
     /// Markers of aborted transactions that have no batches left.
     pub(super) unneeded_markers: Vec<Offset>,
     /// Set in the last step: everything below this offset was compacted.
-    pub(super) cleaned: Option<Offset>,
+    pub(super) cleaned: Option<(Offset, Leftovers)>,
 }
 
 /// Replaces segments on disk. Run it on any thread, then call [`Log::complete_swap`].
@@ -108,8 +113,10 @@ impl Log {
     pub(super) fn plan_swap(&mut self, swap: SegmentSwap) -> Result<Option<SwapJob>, LogError> {
         self.finish_swap()?;
         let SegmentSwap { old, new, step } = &swap;
-        let cleaned =
-            step.as_ref().and_then(|step| step.cleaned).map(|until| self.compaction.cleaned.moved_to(until));
+        let cleaned = step
+            .as_ref()
+            .and_then(|step| step.cleaned)
+            .map(|(until, leftovers)| self.compaction.cleaned.moved_to(until, leftovers));
         let mut steps = DiskSteps { swap: None, old: old.clone(), is_compaction: step.is_some(), cleaned };
         if let Some(first) = old.first().or_else(|| new.first()) {
             let at = self.segments.partition_point(|segment| segment.base < first.base);
@@ -159,8 +166,8 @@ impl Log {
         if let Some(CompactionProgress { unneeded_markers, cleaned }) = step {
             self.derived.transactions.remove_aborted(&unneeded_markers);
             self.compaction.was_ever_compacted |= !old.is_empty() || cleaned.is_some();
-            if let Some(until) = cleaned {
-                self.compaction.cleaned = self.compaction.cleaned.moved_to(until);
+            if let Some((until, leftovers)) = cleaned {
+                self.compaction.cleaned = self.compaction.cleaned.moved_to(until, leftovers);
             }
         }
     }

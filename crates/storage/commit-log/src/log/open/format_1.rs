@@ -31,7 +31,8 @@ impl LogRecovery {
                 let body = read(b"dmqcln\0\x01")?;
                 let mut reader = Reader::new(&body);
                 let [until, highest] = [reader.i64(), reader.i64()].map(|it| Offset(it.unwrap_or(0).max(0)));
-                checkpoint.cleaned = Some(CleanedOffsets { until, highest: highest.max(until) });
+                checkpoint.cleaned =
+                    Some(CleanedOffsets { until, highest: highest.max(until), ..Default::default() });
             }
             ("unapplied", _) => {
                 checkpoint.unapplied = UnappliedLoss::decode(&read(b"dmqlst\0\x01")?).map(Box::new)

@@ -78,7 +78,7 @@ fn format_of_rare_checkpoint_sections_is_unchanged() {
         state: State::Emptying,
         missing: vec![Offset(20)..Offset(31), Offset(40)..Offset(41)],
         incarnation: 5,
-        cleaned: Some(CleanedOffsets { until: Offset(12), highest: Offset(13) }),
+        cleaned: Some(CleanedOffsets { until: Offset(12), highest: Offset(13), ..Default::default() }),
         swap: Some(Box::new(swap)),
         unapplied: Some(Box::new(UnappliedLoss { from: Offset(12), derived: Default::default() })),
         inconsistency: Some("reason".into()),

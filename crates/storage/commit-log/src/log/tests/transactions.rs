@@ -389,6 +389,37 @@ fn an_aborted_transaction_is_forgotten_with_the_record_of_its_marker() {
     assert_eq!(derived.transactions.aborted(&all), []);
 }
 
+/// A tombstone and its marker disappear only after several compactions. If they counted as clean
+/// until then, each compaction would wait for a larger log than the one before.
+#[test]
+fn a_log_whose_keys_come_and_go_stays_small_also_across_restarts() {
+    const TRANSACTIONS_PER_DAY: i16 = 30;
+    let disk = SimDisk::new();
+    let settings = CompactionOptions::default();
+    let mut sizes = Vec::new();
+    for day in 0..100 {
+        let mut log = open(&disk, options()).unwrap().0;
+        for epoch in (day * TRANSACTIONS_PER_DAY..).take(TRANSACTIONS_PER_DAY as usize) {
+            let producer = stamp(1, epoch, 0);
+            let mut builder = BatchBuilder::new(Compression::None).producer(producer).transactional();
+            builder.record(1_000, Some(&epoch.to_be_bytes()), None);
+            let batch: Bytes = builder.build(Offset(0)).unwrap().into();
+            let guard = log.transaction_guard(producer, V2);
+            log.append_guarded(&batch, EPOCH, Origin::Client, Some(&guard), 1_000).unwrap().unwrap();
+            end(&mut log, &marker(1, epoch + 1, TransactionResult::Commit, V2)).unwrap();
+        }
+        log.flush().unwrap();
+        let now_ms = i64::from(day) * settings.delete_retention_ms;
+        if let Some(mut job) = log.plan_compaction(&settings, now_ms, log.log_end()).unwrap() {
+            while let Some(step) = job.next_step() {
+                assert!(log.install_compacted(step.unwrap()).unwrap());
+            }
+        }
+        sizes.push(log.size_bytes());
+    }
+    assert!(sizes.iter().all(|size| *size <= 5 * sizes[0]), "{sizes:?}");
+}
+
 /// Simulates a power failure at each system call while a transaction is written and aborted.
 #[test]
 fn an_acknowledged_marker_survives_a_power_cut() {
