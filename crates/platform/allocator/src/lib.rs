@@ -17,7 +17,13 @@ use mimalloc::{MiMalloc, sys};
 use nix::sys::prctl;
 
 /// The largest block that mimalloc allocates. This includes the futures of most requests.
+#[cfg(not(target_env = "musl"))]
 const SMALL_BYTES_MAX: usize = 8 << 10;
+
+/// The largest block that mimalloc allocates. This includes a batch of the default maximum size:
+/// musl unmaps such blocks at once, and their page faults cost a third more CPU time.
+#[cfg(target_env = "musl")]
+const SMALL_BYTES_MAX: usize = 1_100 << 10;
 
 /// How long free memory stays resident. mimalloc's default is too long under a memory limit.
 const PURGE_DELAY_MS: c_long = 100;
@@ -106,7 +112,7 @@ mod tests {
     fn a_block_keeps_its_content_when_it_changes_its_allocator() {
         let content = |length| (0..=250_u8).cycle().take(length);
         let mut block = vec![0, 1];
-        for length in [1, SMALL_BYTES_MAX, SMALL_BYTES_MAX + 1, 1 << 20, SMALL_BYTES_MAX, 1 << 20, 1] {
+        for length in [1, SMALL_BYTES_MAX, SMALL_BYTES_MAX + 1, 2 << 20, SMALL_BYTES_MAX, 2 << 20, 1] {
             block.truncate(length);
             block.shrink_to_fit();
             block.reserve_exact(length - block.len());
