@@ -15,6 +15,7 @@ use crate::{
     error::DrillError,
     keys::workload::KeyWorkload,
     metadata::{history::CompletedWrite, workload::MetadataWorkload},
+    progress,
     records::workload::{RecordLoad, RecordWorkload},
 };
 
@@ -160,12 +161,15 @@ impl<'a> DrillRun<'a> {
             let info = patient_client(&self.observer).call(&api::broker(broker)).await;
             let demotion = info.map_err(|error| error.to_string())?.demotion;
             if demotion.is_some() == is_demoted {
-                Ok(())
+                Ok(demotion)
             } else {
                 Err(format!("its demotion is {demotion:?}"))
             }
         });
-        wait.await.map_err(DrillError::failed)
+        if let Some(demotion) = wait.await.map_err(DrillError::failed)? {
+            progress!("{condition}: {}", demotion.evidence);
+        }
+        Ok(())
     }
 
     /// Ends all demotions without their probation, and waits until the replicas are in sync.
