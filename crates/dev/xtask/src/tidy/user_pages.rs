@@ -1,9 +1,12 @@
 //! Pages for users describe the product, not the work on it: they name no goal, seed, commit or
-//! time of day. Code is exempt, so an example can contain a time or an id.
+//! time of day. Code is exempt, so an example can contain a time or an id. Guides are short.
 
 use std::path::Path;
 
 use super::Finding;
+
+/// The maximum length of a guide, as `wc -w` counts it.
+const GUIDE_WORDS_MAX: usize = 2_500;
 
 /// A word of a page, without the punctuation around it.
 #[derive(Clone, Copy, Default)]
@@ -20,6 +23,11 @@ pub(super) fn check(page: &Path, text: &str) -> Vec<Finding> {
         return Vec::new();
     }
     let mut findings = Vec::new();
+    let length = text.split_whitespace().count();
+    if length > GUIDE_WORDS_MAX && (page.starts_with("docs/use") || page.starts_with("docs/operate")) {
+        let message = format!("{length} words; the maximum for a guide is {GUIDE_WORDS_MAX}");
+        findings.push(Finding { path: page.into(), line: 0, message });
+    }
     let mut previous = Word::default();
     for word in words(text) {
         if let Some(problem) = problem(previous, word) {
@@ -115,6 +123,13 @@ mod tests {
                     <!-- check: test 14:30 -->\n  ```text\n  14:30 goal 01ad9c9\n  ```\n";
         assert_eq!(found("README.md", text), [""; 0]);
         assert_eq!(found("README.md", &format!("{text}A ` sign\n\nat 14:30")), ["10 14:30"]);
+    }
+
+    #[test]
+    fn a_long_guide_is_found() {
+        let count = |page, words| found(page, &"word ".repeat(words)).len();
+        assert_eq!([count("docs/use/a.md", 2_500), count("docs/reference/a.md", 2_501)], [0, 0]);
+        assert_eq!([count("docs/use/a.md", 2_501), count("docs/operate/a.md", 2_501)], [1, 1]);
     }
 
     #[test]
