@@ -16,5 +16,5 @@ if ! "$python" -c "import matplotlib, confluent_kafka" 2>/dev/null; then
     "$python" -m pip install --quiet --disable-pip-version-check matplotlib==3.11.2 confluent-kafka==2.16.2
 fi
 KAFKA_JARS=$(scripts/compat/kafka-tools.sh jars)
-export KAFKA_JARS DMQ=${DMQ:-$PWD/target/release/dmq}
+export KAFKA_JARS PYTHONPATH=$PWD/scripts/hosts DMQ=${DMQ:-$PWD/target/release/dmq}
 exec "$python" -B scripts/bench/gray_failures "$@"

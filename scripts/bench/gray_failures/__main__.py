@@ -13,7 +13,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from clients import SMALL_TOPICS, TOPIC, Clients
 from faults import FAULTS, SICK
-from hosts import HOSTS, Dmq, Kafka, background, run, wait_until
+from hosts import HOSTS, Dmq, Kafka
+from network import background, run, wait_until
 
 SYSTEMS = {"dmq": Dmq, "kafka": Kafka}
 NORMAL_SECONDS = 8

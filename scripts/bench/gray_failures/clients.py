@@ -7,7 +7,8 @@ import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from hosts import HERE, JAVA, REST_PORT, background, http, ip
+from hosts import HERE, JAVA, http
+from network import REST_PORT, background, ip
 
 TOPIC = "orders"
 #: Topics with three partitions. Each group reads the one with its name.

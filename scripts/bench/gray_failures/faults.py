@@ -1,12 +1,12 @@
 """The faults of host 3. Each one prepares the hosts, yields, begins, yields, and ends."""
 
 import dataclasses
-import signal
 import threading
 import time
 from collections.abc import Callable
 
-from hosts import CLIENTS, HERE, HOSTS, KAFKA_PORT, REST_PORT, background, ip, run, wait_until
+from hosts import HERE, HOSTS
+from network import CLIENTS, KAFKA_PORT, REST_PORT, background, ip, run, starved, wait_until
 
 SICK = 3
 BROKER_PORTS = f"tcp dport {{ {KAFKA_PORT}, {REST_PORT} }}"
@@ -66,17 +66,8 @@ def freeze(has_other_disk):
 def starve(period):
     def stage(hosts):
         yield
-        ended = threading.Event()
-
-        def work():
-            while not ended.wait(period * 0.1):
-                hosts.processes[f"broker-{SICK}"].send_signal(signal.SIGSTOP)
-                time.sleep(period * 0.9)
-                hosts.processes[f"broker-{SICK}"].send_signal(signal.SIGCONT)
-
-        background(work)
-        yield
-        ended.set()
+        with starved(hosts.processes[f"broker-{SICK}"].pid, period):
+            yield
 
     return stage
 
