@@ -38,6 +38,10 @@ pub enum Part {
     Mutants,
     /// The seeds 1 to 3,000 of the simulation
     Sim,
+    /// 10, 30 and 100 simulated brokers, with the loss of a rack and a rolling restart
+    Size,
+    /// 400 simulated days, in steps of one day
+    Uptime,
     /// Half an hour of random faults in a real cluster
     Soak,
     /// The whole test suites of Kafka clients; writes docs/reference/compatibility-report.md
@@ -130,6 +134,18 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
         Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
         Part::Sim => program("simulation", "sim", "--first-seed 1 --seeds 3000 --keep-going"),
+        Part::Size => {
+            for brokers in ["10", "30", "100"] {
+                let tests = "package(=sim) & test(/^size::a_cluster/)";
+                nextest.run(summary, &format!("{brokers} brokers"), tests, unmet, |command| {
+                    command.arg("--no-capture").env("DMQ_SIM_BROKERS", brokers)
+                });
+            }
+        }
+        Part::Uptime => {
+            let tests = "package(=sim) & test(/^uptime::/)";
+            nextest.run(summary, "400 days", tests, unmet, |command| command.env("DMQ_SIM_STEP_DAYS", "1"));
+        }
         Part::Soak => program("soak", "dmq-lab", "drill run soak --ephemeral --seconds 1800 --brokers 4"),
         Part::Suites => summary.check("suites of Kafka clients", || {
             let mut suites = process::command("scripts/compat/suites/run.sh");
