@@ -7,6 +7,7 @@
 //! | `catalogue` | all drills: name, description, requirements |
 //! | `drills` | the steps of each drill |
 //! | `steps` | start, measure and check the workloads below |
+//! | `age` | a year of churn and faults in two hours |
 //! | `keys` | clients of the key-value store for simulations |
 //! | `client_state` | phases, history and errors of `shares` and `jobs` |
 //! | `groups` | members of consumer groups, and the checker of their history |
@@ -22,6 +23,7 @@
 //!
 //! Simulations use the workloads of `groups`, `copies`, `keys` and `jobs`.
 
+mod age;
 pub mod attack;
 mod bystander;
 mod catalogue;

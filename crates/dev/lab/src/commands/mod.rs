@@ -1,5 +1,6 @@
 //! The command line of `dmq-lab`.
 
+mod age;
 mod benchmarks;
 mod drills;
 
@@ -28,6 +29,8 @@ enum Command {
     /// Inject failures into a cluster and check its guarantees
     #[command(subcommand)]
     Drill(drills::DrillCommand),
+    /// Compress a year into two hours, and check that the use of resources levels off
+    Age(age::AgeArgs),
     /// Run benchmarks
     #[command(subcommand)]
     Bench(Box<benchmarks::BenchCommand>),
@@ -39,6 +42,7 @@ pub fn run() -> ExitCode {
     let result = runtime::executor::block_on(WORKER_THREADS, async {
         match command {
             Command::Drill(command) => command.run(&connection).await,
+            Command::Age(command) => command.run(&connection).await,
             Command::Bench(command) => command.run(&connection).await,
         }
     });

@@ -13,7 +13,8 @@ use std::{
 use access::{AclBinding, Operation, PatternType, Permission, ResourceType, binding::WILDCARD};
 use common::{Endpoint, PartitionEpoch, PartitionId};
 use drill::{
-    DEADLINE, DrillError, DrillRun, kafka_addresses, patient_client, progress, report::Timing, topics,
+    DEADLINE, DrillCluster, DrillError, DrillRun, kafka_addresses, patient_client, progress, report::Timing,
+    topics,
 };
 use http_api::{CreateTopicRequest, TopicInfo, acls::AlterAclsRequest, routes, users::CreateTokenRequest};
 use kafka_client::Address;
@@ -187,9 +188,9 @@ async fn prepare(
         let port = if member.role == Role::Broker { Port::Broker } else { Port::MetadataNode };
         targets.extend(Endpoint::parse_url(&member.url).map(|it| (port, Address::new(it.host(), it.port()))));
     }
-    let honest = add_user(run, bystander::USER).await?;
+    let honest = add_user(run.cluster, bystander::USER).await?;
     let bystander = Bystander::new(&honest, &certificates, bootstrap, brokers.clone())?;
-    let login = add_user(run, ATTACKER).await?;
+    let login = add_user(run.cluster, ATTACKER).await?;
     let named = own.clone();
     let mut requests = blocking::run(move || attack::worst_requests(&named)).await?;
     // A short attack sends a sample of all APIs.
@@ -199,8 +200,9 @@ async fn prepare(
 }
 
 /// Creates a user with permissions on its prefix, and waits until all brokers know it.
-async fn add_user(run: &DrillRun<'_>, user: &str) -> Result<PasswordLogin, DrillError> {
-    let client = patient_client(&run.observer);
+pub(crate) async fn add_user(cluster: &DrillCluster, user: &str) -> Result<PasswordLogin, DrillError> {
+    let observer = cluster.observer()?;
+    let client = patient_client(&observer);
     let principal: access::AclPrincipal = format!("User:{user}").parse().map_err(DrillError::failed)?;
     let add = GRANTS.map(|(resource_type, operation)| AclBinding {
         resource_type,
@@ -216,9 +218,9 @@ async fn add_user(run: &DrillRun<'_>, user: &str) -> Result<PasswordLogin, Drill
         .await?;
     let token = CreateTokenRequest { name: "drill".to_owned(), expires_in_days: 30 };
     let created = client.call(&api::create_token(user, &token)).await?;
-    for url in run.cluster.broker_urls()? {
+    for url in cluster.broker_urls()? {
         let known = wait_for("the broker knows the user", DEADLINE, async || {
-            let version = api::storage_status().send(run.observer.http(), &url).await?.metadata_version;
+            let version = api::storage_status().send(observer.http(), &url).await?.metadata_version;
             let is_known = version >= created.metadata_version;
             is_known.then_some(()).ok_or_else(|| DrillError::failed(format!("{url} has version {version}")))
         });

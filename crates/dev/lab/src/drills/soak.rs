@@ -6,8 +6,9 @@ use common::{BrokerId, NodeId};
 use drill::{BlockedTraffic, DrillCluster, DrillError, DrillRun, drills::random_kills::pause, progress};
 use local_cluster::{Member, Role};
 
-/// Number of faults that overlap.
-const FAULTS_AT_ONCE: usize = 3;
+/// The faults of the drill `soak`.
+const ALL_FAULTS: FaultPlan =
+    FaultPlan { kinds: &FaultKind::ALL, at_once: 3, longest: Duration::MAX, survivors: &[] };
 
 /// Maximum time between the starts of two faults, in milliseconds.
 const PAUSE_MS_MAX: u64 = 1_500;
@@ -34,8 +35,19 @@ impl Default for SoakOptions {
     }
 }
 
+/// The faults from which each round chooses.
+pub(crate) struct FaultPlan {
+    pub(crate) kinds: &'static [FaultKind],
+    /// Number of faults that overlap.
+    pub(crate) at_once: usize,
+    /// The maximum duration of a fault.
+    pub(crate) longest: Duration,
+    /// The processes that are never killed.
+    pub(crate) survivors: &'static [&'static str],
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum FaultKind {
+pub(crate) enum FaultKind {
     KillBroker,
     KillNode,
     PauseBroker,
@@ -73,20 +85,29 @@ struct ActiveFault {
     ends: Instant,
 }
 
-/// Injects rounds of overlapping faults until the duration has elapsed. After each round, records
-/// must be acknowledged and read again in every partition.
 pub(crate) async fn soak(run: &mut DrillRun<'_>, options: SoakOptions) -> Result<(), DrillError> {
     progress!("soak for {} s with --seed {}", options.duration.as_secs(), options.seed);
-    let mut random = fastrand::Rng::with_seed(options.seed);
+    inject_faults(run, &ALL_FAULTS, options.duration, options.seed).await
+}
+
+/// Injects rounds of overlapping faults until the duration has elapsed. After each round, records
+/// must be acknowledged and read again in every partition.
+pub(crate) async fn inject_faults(
+    run: &mut DrillRun<'_>,
+    plan: &FaultPlan,
+    duration: Duration,
+    seed: u64,
+) -> Result<(), DrillError> {
+    let mut random = fastrand::Rng::with_seed(seed);
     for broker in run.cluster.brokers()? {
         run.expect_offline(broker);
     }
     let partitions = run.record_partitions();
     let begun = Instant::now();
     let mut round = 0;
-    while begun.elapsed() < options.duration {
+    while begun.elapsed() < duration {
         round += 1;
-        let mut faults = start_faults(run, &mut random, round).await?;
+        let mut faults = start_faults(run, plan, &mut random, round).await?;
         faults.sort_by_key(|fault| fault.ends);
         for fault in faults {
             tokio::time::sleep_until(fault.ends.into()).await;
@@ -108,18 +129,22 @@ pub(crate) async fn soak(run: &mut DrillRun<'_>, options: SoakOptions) -> Result
 /// Starts faults of different kinds on different processes.
 async fn start_faults(
     run: &mut DrillRun<'_>,
+    plan: &FaultPlan,
     random: &mut fastrand::Rng,
     round: usize,
 ) -> Result<Vec<ActiveFault>, DrillError> {
     let mut faults: Vec<ActiveFault> = Vec::new();
-    for kind in random.choose_multiple(FaultKind::ALL, FAULTS_AT_ONCE) {
+    for kind in random.choose_multiple(plan.kinds.iter().copied(), plan.at_once) {
         pause(random, PAUSE_MS_MAX).await;
+        let is_kill = matches!(kind, FaultKind::KillBroker | FaultKind::KillNode);
         let is_free = |member: &Member| {
-            kind.affects(member.role) && faults.iter().all(|fault| fault.victim.name != member.name)
+            kind.affects(member.role)
+                && !(is_kill && plan.survivors.contains(&member.name.as_str()))
+                && faults.iter().all(|fault| fault.victim.name != member.name)
         };
         let members: Vec<Member> = run.cluster.members()?.into_iter().filter(is_free).collect();
         let Some(victim) = random.choice(members) else { continue };
-        let lasts = Duration::from_millis(random.choice(FAULT_MS).unwrap_or_default());
+        let lasts = Duration::from_millis(random.choice(FAULT_MS).unwrap_or_default()).min(plan.longest);
         let detail = start_fault(run, kind, &victim, random).await?;
         progress!("round {round}: {kind:?} {} for {} ms {detail}", victim.name, lasts.as_millis());
         faults.push(ActiveFault { kind, victim, ends: Instant::now() + lasts });

@@ -208,6 +208,32 @@ async fn soak() {
     assert_passes("soak", 1, &["--brokers", "4", "--seconds", "20"], Storage::Sqlite).await;
 }
 
+// The long form is `cargo xtask long age`. This one checks the data and the counts, but is too
+// short to show whether anything grows.
+#[test]
+fn age_on_postgres() {
+    let directory = tempfile::tempdir().unwrap();
+    let samples = directory.path().join("samples.tsv");
+    let mut command = Command::new(testkit::dmq_lab());
+    command.args(["age", "--seconds", "20", "--percent", "10", "--samples"]).arg(&samples);
+    let output = command.stdin(Stdio::null()).output().unwrap();
+    let (report, messages) =
+        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(0), "{messages}\n{report}");
+    let samples = std::fs::read_to_string(samples).unwrap();
+    for series in [
+        "resident memory, MiB\tmetadata-1",
+        "memory pools, MiB\tgroups",
+        "files\tbroker-101",
+        "size of topics, MiB\t__transaction_state",
+        "size of tables, MiB\traft_log",
+        "median latency, ms\tproducers",
+        "restart, s\tbroker-103",
+    ] {
+        assert!(samples.contains(series), "no samples of {series}");
+    }
+}
+
 // Other tests load the machine, so only the long form checks the latency: it has no options.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn noisy_neighbor() {
