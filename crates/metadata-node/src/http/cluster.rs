@@ -27,8 +27,9 @@ use super::{
 /// The image is then smaller than the changes.
 const DELTAS_MAX: usize = 10_000;
 
-/// More changes than this are serialized on a blocking thread, so that Raft is not delayed.
-const DELTAS_INLINE_MAX: usize = 500;
+/// More [items](item_count) than this are serialized on a blocking thread, so that Raft is not
+/// delayed. After the loss of a rack, all brokers request a change of each partition at once.
+const ITEMS_INLINE_MAX: usize = 500;
 
 /// Handles `GET_CLUSTER`.
 pub(super) async fn get(
@@ -63,7 +64,7 @@ pub(super) async fn get(
         // Use the last delta's version, because the state may have advanced in the meantime.
         let version = deltas.last().map_or(from_version, |delta| delta.version);
         let position = api.consensus.read_changes(|lineage, recent| lineage.position_of(version, recent));
-        let is_large = deltas.len() > DELTAS_INLINE_MAX;
+        let is_large = deltas.iter().map(|it| item_count(&it.event)).sum::<usize>() > ITEMS_INLINE_MAX;
         let answer = Json(DeltaSet {
             from_version,
             version,
@@ -81,6 +82,17 @@ pub(super) async fn get(
         _ => image::current(&api, is_broker).await?,
     };
     Ok(full_image(version, json))
+}
+
+/// Returns the number of partitions in an event, or 1 for other events.
+fn item_count(event: &Event) -> usize {
+    match event {
+        Event::TopicCreated { topic } => topic.partitions.len(),
+        Event::PartitionsAdded { partitions, .. } | Event::PartitionsChanged { partitions, .. } => {
+            partitions.len()
+        }
+        _ => 1,
+    }
 }
 
 fn full_image(version: MetadataVersion, json: Bytes) -> Response {
