@@ -19,6 +19,8 @@ const S3_LONG: &str =
 
 const GRAY_FAILURES: &str = "scripts/bench/gray-failures.sh";
 
+const HOSTS: &str = "scripts/hosts/run.sh";
+
 /// A part of the long tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Part {
@@ -32,6 +34,8 @@ pub enum Part {
     Postgres,
     /// Slow and stalled disks, starved processes and broken links on three hosts; needs root
     GrayFailures,
+    /// The package on three and five hosts, with delays, partitions and power cuts; needs root
+    Hosts,
     /// Ten minutes of fuzzing
     Fuzz,
     /// All known bugs that the simulation must find
@@ -83,6 +87,7 @@ pub fn run(parts: &[Part]) -> Result<(), String> {
             part,
             Part::S3
                 | Part::GrayFailures
+                | Part::Hosts
                 | Part::Suites
                 | Part::SchemaFormats
                 | Part::StreamsJudge
@@ -130,6 +135,14 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             debian::install(&["iproute2", "nftables", "e2fsprogs"])?;
             let mut script = process::command(GRAY_FAILURES);
             process::run(script.args(["--systems", "dmq"]).env("DMQ", build.directory.join("dmq")))
+        }),
+        Part::Hosts if !debian::is_root() => summary.add_skipped("root", vec![HOSTS.to_owned()]),
+        Part::Hosts => summary.check("hosts", || {
+            debian::install(&["iproute2", "nftables", "e2fsprogs", "openssl", "procps", "sudo", "systemd"])?;
+            install_package_tools()?;
+            let mut script = process::command(HOSTS);
+            script.env("DMQ_LAB", build.directory.join("dmq-lab"));
+            process::run(script.env("PATH", requirements::path()))
         }),
         Part::Fuzz => program("fuzzing", "fuzz", "--seconds 600"),
         Part::Mutants => program("mutants", "sim", "--mutants --first-seed 1"),
@@ -221,13 +234,18 @@ fn test_on_postgres(summary: &Summary, build: &Build) {
     });
 }
 
-/// Installs `dmq` with cargo, builds all packages, and starts servers from the Debian package.
-fn test_packages() -> Result<(), String> {
+/// Installs the programs that `deploy/package/build.sh` needs.
+fn install_package_tools() -> Result<(), String> {
     let missing = requirements::missing(&[("musl-tools", Program("musl-gcc")), ("file", Program("file"))]);
     if !missing.is_empty() {
         debian::install(&missing)?;
     }
-    tools::GORELEASER.install()?;
+    tools::GORELEASER.install().map(drop)
+}
+
+/// Installs `dmq` with cargo, builds all packages, and starts servers from the Debian package.
+fn test_packages() -> Result<(), String> {
+    install_package_tools()?;
     process::run(&mut process::cargo("install --locked --path crates/cli --root target/install"))?;
     let script = "target/install/bin/dmq --version && rm -rf target/package && deploy/package/build.sh && \
                   deploy/package/test.sh target/package/*.deb";
