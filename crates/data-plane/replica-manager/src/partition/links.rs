@@ -15,6 +15,9 @@ use runtime::{RecentSamples, clock::as_ms, lock::abort_if_poisoned};
 use tokio::{sync::Notify, time::Instant};
 use transport::{TcpStatistics, WriteHalf};
 
+/// The time that a report covers, which is the window of [`RecentSamples`].
+const REPORTED_MS: u64 = 3_000;
+
 /// The links of a broker, with one entry for each peer.
 #[derive(Debug, Default)]
 pub(crate) struct Links(Mutex<BTreeMap<BrokerId, Arc<Link>>>);
@@ -50,6 +53,7 @@ struct LinkState {
 pub(crate) struct LinkSampler {
     link: Arc<Link>,
     counted: TcpStatistics,
+    counted_at: Instant,
 }
 
 impl Links {
@@ -81,7 +85,7 @@ impl Link {
 
     /// Starts to measure a new connection.
     pub(crate) fn sampler(self: &Arc<Self>) -> LinkSampler {
-        LinkSampler { link: Arc::clone(self), counted: TcpStatistics::default() }
+        LinkSampler { link: Arc::clone(self), counted: TcpStatistics::default(), counted_at: Instant::now() }
     }
 
     fn report(&self, peer: BrokerId) -> LinkReport {
@@ -125,15 +129,40 @@ fn broker_at(state: &State, address: &Address) -> Option<BrokerId> {
 
 impl LinkSampler {
     pub(crate) fn sample(&mut self, connection: &WriteHalf<'_>) {
-        let Some(mut current) = connection.statistics() else { return };
+        if let Some(current) = connection.statistics() {
+            self.add(current);
+        }
+    }
+
+    fn add(&mut self, mut current: TcpStatistics) {
         // The count decreases when a packet turns out to have been only late.
         let lost = current.lost.wrapping_sub(self.counted.lost).cast_signed().max(0).cast_unsigned();
         current.lost = self.counted.lost.wrapping_add(lost);
         let sent = current.sent.wrapping_sub(std::mem::replace(&mut self.counted, current).sent);
+        // The first sample after an outage has all retransmissions of that time. Most of them are
+        // not recent, and would demote a broker whose link has just been repaired.
+        let span_ms = as_ms(std::mem::replace(&mut self.counted_at, Instant::now()).elapsed());
+        let recent = |packets: u32| u64::from(packets) * REPORTED_MS / span_ms.max(REPORTED_MS);
         self.link.with(|state, now| {
             state.round_trips.add_duration(now, current.round_trip);
-            state.sent.add(now, sent.into());
-            state.lost.add(now, lost.into());
+            state.sent.add(now, recent(sent));
+            state.lost.add(now, recent(lost));
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_retransmissions_of_an_outage_do_not_make_a_link_lossy() {
+        for (span_ms, is_lossy) in [(500, true), (15_000, false)] {
+            let link = Links::default().to(BrokerId(2));
+            let mut sampler = link.sampler();
+            tokio::time::advance(Duration::from_millis(span_ms)).await;
+            sampler.add(TcpStatistics { sent: 50, lost: 7, ..TcpStatistics::default() });
+            assert_eq!(link.report(BrokerId(2)).is_suspicious(), is_lossy, "{span_ms} ms");
+        }
     }
 }
