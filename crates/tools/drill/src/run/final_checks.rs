@@ -60,7 +60,7 @@ pub(super) async fn offline_since(
     let mut found = Vec::new();
     loop {
         let query = HistoryQuery { since: Some(since), limit: Some(HISTORY_PAGE), ..HistoryQuery::default() };
-        let page = observer.call(leader, &api::history(&query)).await?;
+        let page = observer.call(leader, &api::history(&query).timeout(DEADLINE)).await?;
         for entry in &page {
             let after = &entry.after;
             if entry.kind == "BROKER_STATUS_CHANGED"
