@@ -45,14 +45,15 @@ def draw(measures):
     for index, measure in enumerate(sorted(measures, key=str.lower), start=1):
         axes = figure.add_subplot(rows, COLUMNS, index)
         lines = {subject: reduce(samples, end / POINTS) for subject, samples in measures[measure].items()}
-        for subject in sorted(sorted(lines, key=lambda subject: -max(lines[subject][1]))[:LINES]):
-            axes.plot(*lines[subject], linewidth=1, label=subject)
+        subjects = sorted(sorted(lines, key=lambda subject: -max(lines[subject][1]))[:LINES])
+        for subject in subjects:
+            axes.plot(*lines[subject], linewidth=1)
         axes.set_title(measure, fontsize=10, loc="left")
         axes.set_xlim(0, end / 60)
         axes.set_ylim(bottom=0)
         axes.locator_params(nbins=4)
         axes.tick_params(length=0, labelsize=8)
-        axes.legend(fontsize=7, frameon=False, loc="upper left", bbox_to_anchor=(1, 1), handlelength=1)
+        axes.legend(axes.lines, subjects, fontsize=7, frameon=False, loc="upper left", bbox_to_anchor=(1, 1), handlelength=1)
     figure.supxlabel("minutes", fontsize=10)
     return figure
 

@@ -91,8 +91,9 @@ pub(super) static ACTIVITIES: [Activity; 7] = [
     },
     Activity {
         name: "keys",
-        per_year: 25_000,
-        clients_max: 2,
+        // At this rate, the history of the keys is full before the trends are measured.
+        per_year: 60_000,
+        clients_max: 4,
         creates: &[("sessions of keys", 1), ("keys", 2)],
         run: |clients, number| clients.use_keys(number).boxed(),
     },

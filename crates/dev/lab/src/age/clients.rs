@@ -17,9 +17,10 @@ use http_api::{
     topics::RestoreTopicRequest,
 };
 use kafka_client::{
-    Address, Cluster, ClusterOptions, ConnectionOptions, Consumer, ConsumerOptions, ForeignCluster,
-    GroupMember, GroupMetadata, GroupOptions, GroupProtocol, IsolationLevel, NewRecord, Producer,
-    ProducerOptions, StartAt, TopicPartition, TransactionOptions, TransactionalProducer, UserCredentials,
+    Address, Cluster, ClusterOptions, ConnectionOptions, ConsumeError, Consumer, ConsumerOptions,
+    ForeignCluster, GroupMember, GroupMetadata, GroupOptions, GroupProtocol, IsolationLevel, NewRecord,
+    Producer, ProducerOptions, StartAt, TopicPartition, TransactionOptions, TransactionalProducer,
+    UserCredentials,
     coordinator_link::{CoordinatorKey, CoordinatorLink},
     group::Assignor,
 };
@@ -231,7 +232,11 @@ impl Clients {
             });
             if let Err(error) = read {
                 progress!("the consumer of the churn cannot read records: {error}");
-                sleep(REQUEST_TIMEOUT).await;
+                // The consumer stops a partition that has been unavailable for a long time.
+                if let DrillError::Consume(ConsumeError::Refused { topic, partition, offset, .. }) = error {
+                    consumer.seek(&topic, partition, offset);
+                }
+                sleep(RETRY_PAUSE).await;
             }
         }
     }

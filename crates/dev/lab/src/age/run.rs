@@ -137,6 +137,10 @@ fn configure(spec: &mut ClusterSpec, scale: Scale, databases: Option<&Databases>
     }
     spec.settings = [short_group_sessions(), scale.broker_settings()].concat();
     spec.settings.push(format!("remote.storage.url={}", ObjectStore::of_cluster(&spec.directory).address()));
+    // With 50 partitions each, the coordinators could rarely write two changes together.
+    for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
+        spec.settings.push(format!("{topic}.num.partitions=8"));
+    }
     let delay_ms = scale.shorten(Duration::from_mins(1), Duration::from_secs(1));
     spec.variables.push(("DMQ_FILE_DELETE_DELAY_MS".to_owned(), delay_ms));
 }
