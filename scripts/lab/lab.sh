@@ -13,8 +13,9 @@
 #        LAB=DIR lab.sh volumes                  add empty Kubernetes volumes until 12 are available
 #
 # A lab has its own network, mount, PID, IPC, UTS and cgroup namespaces. It has no route to other
-# networks, so it cannot pull images. Its cgroups are below those of the caller, whose limits still
-# apply. Commands in the lab keep the PATH of its start, and no other variables of the caller.
+# networks, so it cannot pull images. With cgroup v1, its cgroups are below those of the caller. With
+# v2, its cgroup is below the nearest one that enables the controllers. Commands in the lab keep the
+# PATH of its start, and no other variables of the caller.
 #
 # TOOLS      a directory to put first on PATH, with the programs that README.md lists
 # DMQ        the binary, for commands in the lab
@@ -24,8 +25,9 @@ set -euo pipefail
 
 self=$(realpath "$0")
 address=10.213.0.1
-namespaces=(--net --mount --pid --ipc --uts --cgroup)
+namespaces=(--cgroup --net --mount --pid --ipc --uts)
 unsupported=77
+v2_controllers=(cpu cpuset memory pids)
 PATH=${TOOLS:+$(realpath -m "$TOOLS"):}$PATH:/usr/sbin:/sbin
 
 fail() {
@@ -42,9 +44,27 @@ retry() {
     done
 }
 
-# Prints the controllers and the caller's directory of each cgroup hierarchy.
+has_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
+
+# Prints the caller's nearest cgroup that enables the controllers. Except for the root, such a cgroup
+# has no processes, so it is rarely the caller's own.
+v2_parent() {
+    local directory controller
+    directory=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)
+    directory=${directory%/}
+    for controller in "${v2_controllers[@]}"; do
+        until grep -qw "$controller" "$directory/cgroup.subtree_control"; do
+            [ "$directory" != /sys/fs/cgroup ] || return 1
+            directory=${directory%/*}
+        done
+    done
+    echo "$directory"
+}
+
+# Prints the controllers of each cgroup hierarchy, and the parent for the lab's cgroup in it.
 hierarchies() {
     local controllers path directory
+    if has_v2; then echo "unified $(v2_parent)" && return; fi
     while IFS=: read -r _ controllers path; do
         directory=/sys/fs/cgroup/${controllers#name=}
         [ -n "$controllers" ] || directory=/sys/fs/cgroup/unified
@@ -57,11 +77,15 @@ obstacle() {
     [ "$(uname)" = Linux ] || { echo "the lab needs Linux" && return; }
     [ "$(id -u)" = 0 ] || { echo "the lab needs root" && return; }
     local controller directory error
-    # With cgroup v2, the lab would have to enable controllers in a cgroup that is not its own.
-    for controller in cpu cpuacct cpuset memory devices freezer pids; do
-        grep -Eq "^[0-9]+:([a-z_]+,)*${controller}[,:]" /proc/self/cgroup ||
-            { echo "the lab needs cgroup v1 with the controller $controller" && return; }
-    done
+    if has_v2; then
+        v2_parent >/dev/null ||
+            { echo "the lab needs ${v2_controllers[*]/#/+} in /sys/fs/cgroup/cgroup.subtree_control" && return; }
+    else
+        for controller in cpu cpuacct cpuset memory devices freezer pids; do
+            grep -Eq "^[0-9]+:([a-z_]+,)*${controller}[,:]" /proc/self/cgroup ||
+                { echo "the lab needs the cgroup controller $controller" && return; }
+        done
+    fi
     while read -r _ directory; do
         [ -w "$directory" ] || { echo "the lab may not create a cgroup in $directory" && return; }
     done < <(hierarchies)
@@ -94,8 +118,18 @@ run() {
     is_running || fail "no lab runs in $LAB"
     local variables
     mapfile -t variables <"$LAB/variables"
-    nsenter --target "$(cat "$LAB/pid")" "${namespaces[@]}" \
-        env -i --default-signal --chdir="$PWD" "${variables[@]}" "$@"
+    (
+        # With the mount option nsdelegate, a process cannot move into the lab's cgroup from within.
+        if has_v2; then join_cgroups /processes; fi
+        exec nsenter --target "$(cat "$LAB/pid")" "${namespaces[@]}" \
+            env -i --default-signal --chdir="$PWD" "${variables[@]}" "$@"
+    )
+}
+
+# join_cgroups [/CHILD]
+join_cgroups() {
+    local group
+    while read -r _ group; do echo $BASHPID >"$group${1:-}/cgroup.procs"; done <"$LAB/cgroups"
 }
 
 # start docker|kubernetes
@@ -152,29 +186,36 @@ create_cgroups() {
         fi
         # By default, all processes of the lab together would get the CPU time of one process.
         if [[ ,$controllers, = *,cpu,* ]]; then echo $((8 * 1024)) >"$parent/$name/cpu.shares"; fi
+        if has_v2; then echo $((8 * 100)) >"$parent/$name/cpu.weight" && mkdir "$parent/$name/processes"; fi
     done < <(hierarchies)
 }
 
 enter() {
-    local group
-    while read -r _ group; do echo $$ >"$group/cgroup.procs"; done <"$LAB/cgroups"
-    exec unshare "${namespaces[@]}" --propagation private --fork --kill-child "$self" --init "$LAB"
+    join_cgroups
+    exec unshare --cgroup "$self" --isolate "$LAB"
+}
+
+# Runs in the new cgroup namespace. With v2, its root must be empty before it can enable controllers.
+isolate() {
+    if has_v2; then join_cgroups /processes; fi
+    exec unshare "${namespaces[@]:1}" --propagation private --fork --kill-child "$self" --init "$LAB"
 }
 
 # The first process of the lab. All other processes, mounts and network interfaces end with it.
 init() {
     [ $$ = 1 ] || fail "--init is only for the first process of a lab"
-    local pid directory
+    local pid directory mount_cgroups=mount_v1
     # Until the next mount, /proc shows the ids that processes have outside the lab.
     read -r pid _ </proc/self/stat
     echo "$pid" >"$LAB/pid"
     mount -t proc proc /proc
+    if has_v2; then mount_cgroups=mount_v2; fi
     mount -t sysfs sysfs /sys
     # The kubelet and the engine would change settings of the whole machine, such as kernel.panic.
     for directory in /proc/sys/{kernel,vm,fs} /sys/{module,kernel}; do
         [ ! -d "$directory" ] || mount --bind -o ro "$directory" "$directory"
     done
-    mount_cgroups
+    $mount_cgroups
     mount -t overlay overlay -o "lowerdir=/etc,upperdir=$LAB/etc,workdir=$LAB/etc-work" /etc
     mount -t tmpfs tmpfs /run
     mount --bind "$LAB/var-lib" /var/lib
@@ -194,7 +235,12 @@ init() {
     while true; do sleep 3600 & wait; done
 }
 
-mount_cgroups() {
+mount_v2() {
+    mount -t cgroup2 cgroup2 /sys/fs/cgroup
+    sed 's/[a-z_]\+/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control
+}
+
+mount_v1() {
     local controllers controller
     mount -t tmpfs tmpfs /sys/fs/cgroup
     cd /sys/fs/cgroup
@@ -215,7 +261,7 @@ mount_cgroups() {
 # daemon PROGRAM ARGUMENT...
 daemon() {
     (
-        for group in /sys/fs/cgroup/*/; do echo $BASHPID >"$group/cgroup.procs"; done
+        has_v2 || for group in /sys/fs/cgroup/*/; do echo $BASHPID >"$group/cgroup.procs"; done
         exec setsid --fork "$@" </dev/null >>"/var/log/$1.log" 2>&1
     )
 }
@@ -422,7 +468,7 @@ down() {
     fi
     if [ -e "$LAB/cgroups" ]; then
         while read -r _ group; do
-            [[ $group = /sys/fs/cgroup/*/dmq-lab-* ]] || fail "$group is not a cgroup of a lab"
+            [[ $group = /sys/fs/cgroup/* && ${group##*/} = dmq-lab-* ]] || fail "$group is not a cgroup of a lab"
             retry 120 delete_cgroup "$group"
         done <"$LAB/cgroups"
     fi
@@ -432,7 +478,7 @@ down() {
 case ${1:-} in
 check) check "${TMPDIR:-/tmp}" && exit ;;
 with) LAB=$(mktemp --dry-run --tmpdir dmq-lab.XXXXXXXX) ;;
---enter | --init) LAB=$2 ;;
+--enter | --isolate | --init) LAB=$2 ;;
 docker | kubernetes | run | down | load | restart-docker | volumes | --call) ;;
 *) sed -n '2,/^set /s/^# \?//p' "$self" >&2 && exit 2 ;;
 esac
@@ -453,6 +499,7 @@ load) run "$self" --call load "${@:2}" ;;
 restart-docker) run "$self" --call restart_engine ;;
 volumes) run "$self" --call add_volumes ;;
 --enter) enter ;;
+--isolate) isolate ;;
 --init) init ;;
 --call)
     [ "${INSIDE_LAB:-}" = "$LAB" ] || fail "--call is only for processes in a lab"
