@@ -48,6 +48,8 @@ pub enum Part {
     Uptime,
     /// Half an hour of random faults in a real cluster
     Soak,
+    /// A year of churn and faults in two hours, in which the use of resources must level off
+    Age,
     /// The whole test suites of Kafka clients; writes docs/reference/compatibility-report.md
     Suites,
     /// The schema formats next to their reference implementations, with 100,000 pairs for Avro
@@ -160,6 +162,11 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             nextest.run(summary, "400 days", tests, unmet, |command| command.env("DMQ_SIM_STEP_DAYS", "1"));
         }
         Part::Soak => program("soak", "dmq-lab", "drill run soak --ephemeral --seconds 1800 --brokers 4"),
+        Part::Age => summary.check("age", || {
+            let mut script = process::command("scripts/bench/age.sh");
+            script.env("DMQ", build.directory.join("dmq")).env("DMQ_LAB", build.directory.join("dmq-lab"));
+            process::run(&mut script)
+        }),
         Part::Suites => summary.check("suites of Kafka clients", || {
             let mut suites = process::command("scripts/compat/suites/run.sh");
             process::run(suites.env("DMQ", build.directory.join("dmq")).env("PATH", requirements::path()))
