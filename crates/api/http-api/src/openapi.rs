@@ -61,6 +61,9 @@ fn describe(title: &str, description: &str, tags: &[(&str, &str)], servers: &[Se
     }))
 }
 
+/// The place of the schema in a JSON response (RFC 6901).
+const JSON_SCHEMA: &str = "/content/application~1json/schema";
+
 /// Describes any route as an OpenAPI operation, and adds the schemas that it refers to.
 pub fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let lines: Vec<&str> =
@@ -72,7 +75,14 @@ pub fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let body = json!({"content": content(route.body, schemas), "required": is_required.then_some(true)});
     let mut responses = Map::new();
     for listed in route.responses.iter().chain(route.problems.iter().copied().flatten()) {
-        responses.insert(listed.status.to_string(), response(listed, schemas));
+        let mut described = response(listed, schemas);
+        // A success can have several forms, but OpenAPI has one entry for each status.
+        let earlier = responses.get(&listed.status.to_string()).filter(|_| listed.status < 300);
+        let forms = (earlier.and_then(|it| it.pointer(JSON_SCHEMA)), described.pointer_mut(JSON_SCHEMA));
+        if let (Some(earlier), Some(schema)) = forms {
+            *schema = json!({"oneOf": [earlier, schema]});
+        }
+        responses.insert(listed.status.to_string(), described);
     }
     without_empty_fields(json!({
         "tags": route.operation.map(|(tag, _)| [tag]),
@@ -132,4 +142,18 @@ fn without_empty_fields(mut object: Value) -> Value {
         });
     }
     object
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::routes::PRODUCE;
+
+    #[test]
+    fn both_responses_to_a_write_of_records_are_described() {
+        let described = operation(&PRODUCE, &mut Schemas::new());
+        let forms = &described["responses"]["200"].pointer(JSON_SCHEMA).unwrap()["oneOf"];
+        assert_eq!(forms[0]["items"]["$ref"], "#/components/schemas/RecordOutcome");
+        assert_eq!(forms[1]["$ref"], "#/components/schemas/BulkProduceResponse");
+    }
 }

@@ -43,7 +43,8 @@ pub static PRODUCE: Route = Route::post(
 .body(&[(JSON, Shape::of::<ProduceRequest>()), (JSON_LINES, Shape::of::<NewRecord>())])
 .responses(&[
     Response::list::<RecordOutcome>(200),
-    Response::json::<BulkProduceResponse>(200).about("The result of each record, in the same order"),
+    Response::json::<BulkProduceResponse>(200)
+        .about("The result of each record, in the same order; for NDJSON, a summary"),
     Response::problem(400, "Invalid records"),
     Response::problem(404, "The topic does not exist"),
     Response::problem(413, "Body or record too large"),
