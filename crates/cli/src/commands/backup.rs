@@ -283,6 +283,7 @@ impl BackupCommand {
                 let objects = count(verified.objects, "object");
                 let size = text::size(verified.bytes);
                 if verified.damage.is_empty() {
+                    report_missing(&manifest, false)?;
                     say!("backup {} is intact: {objects}, {size}", manifest.id);
                     return Ok(());
                 }

@@ -531,6 +531,18 @@ async fn a_restored_topic_does_not_inherit_stricter_defaults() {
     assert_eq!(found, [Some("-1".to_owned()), Some("-1".to_owned()), None], "{configs:?}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_incomplete_backup_fails_its_verification() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.nodes = 1).await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", "orders", "--assignment", "103"]).await;
+    produce(&shell, "orders", "a\n").await;
+    cluster.kill("broker-103").await;
+    run(&shell, &["backup", "create", "backups", "--allow-missing"]).await;
+    let verified = shell.run(&["backup", "verify", "backups"]).await;
+    assert!(verified.exit == 1 && verified.stderr.contains("orders-0: offsets"), "{}", verified.stderr);
+}
+
 /// The broker of another cluster takes the place of one that has not received the new topic.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_does_not_omit_a_topic_that_a_broker_does_not_know() {
