@@ -3,7 +3,7 @@
 #
 # usage: deploy/package/build.sh [--binary FILE] [--for-test] [DIR]
 #
-# --binary FILE   package this static program instead of compiling one
+# --binary FILE   package this static program for amd64 or arm64, instead of compiling one
 # --for-test      build only the Debian package, without compression, and accept a dynamic program
 #
 # Needs GoReleaser (https://goreleaser.com), `file`, and what compile.sh needs.
@@ -19,14 +19,15 @@ while [ $# -gt 0 ]; do
     *) output=$1 && shift ;;
     esac
 done
-for program in goreleaser file dpkg; do
+for program in goreleaser file; do
     command -v "$program" >/dev/null || { echo "$program is missing; see docs/operate/install.md" >&2 && exit 1; }
 done
 [ -n "$binary" ] || binary=$("$root/deploy/package/compile.sh")
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-DMQ_PLATFORM=linux_$(dpkg --print-architecture) DMQ_VERSION=$("$root/deploy/package/version.sh")
+DMQ_PLATFORM=linux_amd64 DMQ_VERSION=$("$root/deploy/package/version.sh")
+[[ $(file --brief --dereference "$binary") != *aarch64* ]] || DMQ_PLATFORM=linux_arm64
 export DMQ_PLATFORM DMQ_VERSION DMQ_BINARIES=$work
 mkdir "$work/$DMQ_PLATFORM"
 ln -s "$(realpath "$binary")" "$work/$DMQ_PLATFORM/dmq"

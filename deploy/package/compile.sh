@@ -1,24 +1,34 @@
 #!/usr/bin/env bash
-# Compiles the release binary for this machine to target/binaries/OS_ARCH/dmq, and prints its path.
+# Compiles the release binary to target/binaries/OS_ARCH/dmq, and prints its path.
 # The binary for Linux is static, so it runs on every distribution.
 #
-# usage: compile.sh [dist|release]     the Cargo profile; `release` compiles faster, but optimizes only the hot crates
+# usage: compile.sh [dist|release [amd64|arm64]]
+#
+# The profile `release` compiles faster, but optimizes only the hot crates. The default architecture is this machine's.
 #
 # Needs rustup (https://rustup.rs) and a C compiler. On Linux: apt-get install build-essential musl-tools
+# For arm64 on amd64, after `dpkg --add-architecture arm64`: apt-get install gcc-aarch64-linux-gnu musl-dev:arm64
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 profile=${1:-dist}
 
-case $(uname -m) in
-x86_64) cpu=x86_64 arch=amd64 ;;
+machine=${2:-$(uname -m)}
+case $machine in
+x86_64 | amd64) cpu=x86_64 arch=amd64 ;;
 aarch64 | arm64) cpu=aarch64 arch=arm64 ;;
-*) echo "releases are built for x86_64 and aarch64, not for $(uname -m)" >&2 && exit 1 ;;
+*) echo "releases are built for amd64 and arm64, not for $machine" >&2 && exit 1 ;;
 esac
 case $(uname -s) in
 Linux)
     os=linux target=$cpu-unknown-linux-musl
-    command -v musl-gcc >/dev/null || { echo "musl-gcc is missing; run: apt-get install musl-tools" >&2 && exit 1; }
-    export "CC_${target//-/_}=musl-gcc"
+    compiler=musl-gcc
+    if [ "$cpu" != "$(uname -m)" ]; then
+        compiler=$cpu-linux-musl-gcc
+        # Rust brings its own musl, so the linker of the glibc toolchain fits.
+        export "CARGO_TARGET_${cpu^^}_UNKNOWN_LINUX_MUSL_LINKER=$cpu-linux-gnu-gcc"
+    fi
+    command -v "$compiler" >/dev/null || { echo "$compiler is missing; see the top of $0" >&2 && exit 1; }
+    export "CC_${target//-/_}=$compiler"
     # GCC's helper functions for atomics need glibc.
     export CFLAGS_aarch64_unknown_linux_musl=-mno-outline-atomics
     ;;

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the throughput of two builds of `dmq` in alternating runs. Needs wrk.
 
-The workloads of jobs and share groups also need `dmq-lab` next to the second binary.
+The workloads of jobs and share groups also need `dmq-lab` next to the first binary.
 
 Two clusters of one build can differ by several percent for as long as they run. The script
 therefore starts several pairs of clusters, and computes the error from the differences between them.
@@ -98,11 +98,12 @@ def measure(workload, clusters, runs):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("old", type=os.path.abspath, help="path of the first binary")
-    parser.add_argument("new", type=os.path.abspath, help="path of the second one, which is also the client of both")
+    parser.add_argument("old", type=os.path.abspath, help="path of the first binary, which is also the client of both")
+    parser.add_argument("new", type=os.path.abspath, help="path of the second one")
     parser.add_argument("--pairs", type=int, default=6, help="pairs of clusters (default: %(default)s)")
     parser.add_argument("--runs", type=int, default=4, help="runs in each cluster (default: %(default)s)")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
+    parser.add_argument("--at-least", type=float, default=0, metavar="RATIO", help="fail if a ratio is lower")
     options = parser.parse_args()
     if options.pairs < 2 or options.runs < 1:
         parser.error("a comparison needs at least two pairs and one run")
@@ -112,15 +113,20 @@ def main():
         print(f"pair {number + 1} of {options.pairs}", file=sys.stderr)
         step = -1 if number % 2 else 1
         with contextlib.ExitStack() as stack:
-            clusters = [Cluster(stack, server, options.new) for server in [options.old, options.new][::step]]
+            clusters = [Cluster(stack, server, options.old) for server in [options.old, options.new][::step]]
             for name, pairs in results.items():
                 pairs.append(measure(WORKLOADS[name], clusters, options.runs)[::step])
 
     print(f"{'records/s':<14}{'old':>12}{'new':>12}  ratio, with two standard errors")
+    too_slow = []
     for name, pairs in results.items():
         old, new = map(statistics.geometric_mean, zip(*pairs))
         error = 2 * statistics.stdev(math.log(second / first) for first, second in pairs) / math.sqrt(len(pairs))
         print(f"{name:<14}{old:>12,.0f}{new:>12,.0f}  {new / old:.2f} ± {error * new / old:.2f}")
+        if new / old < options.at_least:
+            too_slow.append(name)
+    if too_slow:
+        sys.exit(f"FAILED: the ratio is below {options.at_least} for {', '.join(too_slow)}")
 
 
 main()

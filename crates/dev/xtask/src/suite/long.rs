@@ -7,7 +7,7 @@ use super::{
     debian, is_ci,
     lab::{self, LabTests},
     nextest::{Nextest, Profile},
-    prepare, process,
+    packages, prepare, process,
     requirements::{self, Probe::Program, Tier, Unmet},
     summary::Summary,
     tools,
@@ -60,8 +60,10 @@ pub enum Part {
     Migration,
     /// The guides for Kafka Connect with Debezium and for Flink
     Guides,
-    /// `cargo install` and all Linux packages
+    /// `cargo install`, the Debian package, and the speed and memory of the static program
     Package,
+    /// Drills and old data with the program for arm64, in an emulator; needs root
+    Arm64,
     /// The image, the Compose files and Testcontainers on a Docker engine; needs root
     Containers,
     /// The Helm chart on Kubernetes, with restarts, lost volumes and scaling under load; needs root
@@ -141,7 +143,7 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
         Part::Hosts if !debian::is_root() => summary.add_skipped("root", vec![HOSTS.to_owned()]),
         Part::Hosts => summary.check("hosts", || {
             debian::install(&["iproute2", "nftables", "e2fsprogs", "openssl", "procps", "sudo", "systemd"])?;
-            install_package_tools()?;
+            packages::install_tools()?;
             let mut script = process::command(HOSTS);
             script.env("DMQ_LAB", build.directory.join("dmq-lab"));
             process::run(script.env("PATH", requirements::path()))
@@ -194,7 +196,9 @@ fn run_part(part: Part, summary: &Summary, nextest: &Nextest, unmet: &[Unmet]) {
             }
         }
         Part::Guides => nextest.run(summary, "guides", requirements::LONG_GUIDES, unmet, |command| command),
-        Part::Package => summary.check("packages", test_packages),
+        Part::Package => packages::test_static(summary, nextest, unmet),
+        Part::Arm64 if !debian::is_root() => summary.add_skipped("root", vec!["arm64".to_owned()]),
+        Part::Arm64 => packages::test_arm64(summary, nextest, unmet),
         Part::Containers => lab::CONTAINERS.run(summary, &build.directory.join("dmq")),
         Part::Kubernetes => lab::KUBERNETES.run(summary, &build.directory.join("dmq")),
     }
@@ -239,22 +243,4 @@ fn test_on_postgres(summary: &Summary, build: &Build) {
         tools::POSTGRES.install()?;
         process::run(situations("target/postgres/newest").env("PGBIN", tools::POSTGRES.directory()))
     });
-}
-
-/// Installs the programs that `deploy/package/build.sh` needs.
-fn install_package_tools() -> Result<(), String> {
-    let missing = requirements::missing(&[("musl-tools", Program("musl-gcc")), ("file", Program("file"))]);
-    if !missing.is_empty() {
-        debian::install(&missing)?;
-    }
-    tools::GORELEASER.install().map(drop)
-}
-
-/// Installs `dmq` with cargo, builds all packages, and starts servers from the Debian package.
-fn test_packages() -> Result<(), String> {
-    install_package_tools()?;
-    process::run(&mut process::cargo("install --locked --path crates/cli --root target/install"))?;
-    let script = "target/install/bin/dmq --version && rm -rf target/package && deploy/package/build.sh && \
-                  deploy/package/test.sh target/package/*.deb";
-    process::run(process::command("sh").args(["-c", script]).env("PATH", requirements::path()))
 }

@@ -17,6 +17,7 @@ mod debian;
 mod lab;
 pub mod long;
 mod nextest;
+mod packages;
 pub(crate) mod process;
 mod requirements;
 mod summary;
