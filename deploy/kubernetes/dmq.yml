@@ -377,7 +377,7 @@ spec:
       restartPolicy: Always
       containers:
         - name: dmq
-          image: "dmq:0.2.0"
+          image: "dmq:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -455,7 +455,7 @@ spec:
       automountServiceAccountToken: false
       containers:
         - name: dmq
-          image: "dmq:0.2.0"
+          image: "dmq:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -546,7 +546,7 @@ spec:
       terminationGracePeriodSeconds: 40
       containers:
         - name: dmq
-          image: "dmq:0.2.0"
+          image: "dmq:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -669,7 +669,7 @@ spec:
       terminationGracePeriodSeconds: 300
       containers:
         - name: dmq
-          image: "dmq:0.2.0"
+          image: "dmq:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -774,7 +774,7 @@ spec:
           restartPolicy: Never
           containers:
             - name: dmq
-              image: "dmq:0.2.0"
+              image: "dmq:0.3.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -894,7 +894,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: dmq
-          image: "dmq:0.2.0"
+          image: "dmq:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
