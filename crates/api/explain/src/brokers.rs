@@ -141,7 +141,11 @@ fn slow(broker: &BrokerInfo, report: Option<&BrokerReport>) -> Option<Problem> {
 
 fn stalled_disk(report: &BrokerReport) -> Option<String> {
     let disk = report.health.disks.iter().find(|disk| disk.waiting_ms >= SYMPTOM_MS)?;
-    Some(format!("the disk of {} has not responded for {}", printable(&disk.path), duration(disk.waiting_ms)))
+    Some(format!(
+        "the disk of {} has blocked requests for {}",
+        printable(&disk.path),
+        duration(disk.waiting_ms)
+    ))
 }
 
 fn at_limit(broker: &BrokerInfo, limit: &ReachedLimit) -> Problem {

@@ -30,7 +30,7 @@ fn blocked_writes_have_a_cause_only_if_the_awaited_broker_has_a_symptom() {
     assert_eq!(cluster.answer().text, "Writes are blocked in at least 18 partitions.");
     cluster.report(103).health =
         serde_json::from_value(json!({"disks": [{"path": "/data", "waitingMs": 37_000}]})).unwrap();
-    assert_eq!(cluster.texts(), ["broker 103: the disk of /data has not responded for 37 s", blocked]);
+    assert_eq!(cluster.texts(), ["broker 103: the disk of /data has blocked requests for 37 s", blocked]);
     assert_eq!(cluster.needed().len(), 2, "the other brokers would depend on it: {:?}", cluster.needed());
 }
 

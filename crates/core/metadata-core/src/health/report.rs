@@ -50,7 +50,8 @@ pub struct DiskReport {
     pub sync_us: Option<u64>,
     /// The time since the end of the last sync.
     pub synced_ago_ms: Option<u64>,
-    /// The age of the oldest unfinished operation.
+    /// The age of the oldest unfinished operation. A time in which appends must wait for the disk
+    /// counts as one operation.
     pub waiting_ms: u64,
     /// The duration of the longest finished operation.
     pub longest_ms: u64,

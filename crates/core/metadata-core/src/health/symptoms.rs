@@ -116,7 +116,7 @@ impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
         })?;
         let waited = time(disk.waiting_ms.saturating_mul(1_000));
         let evidence = format!(
-            "the disk of {} has not responded for {waited}, while those of other brokers work",
+            "the disk of {} has blocked requests for {waited}, while those of other brokers work",
             disk.path
         );
         Some(Symptom { cause: DemotionCause::StalledDisk, evidence })

@@ -140,10 +140,24 @@ struct Progress {
     operations: Vec<(u64, Duration)>,
     /// The last check at which there was room, or the unwritten bytes decreased.
     drained: u64,
+    /// The time since which there has been no room.
+    full_since: Option<Duration>,
     synced_at: Option<Duration>,
     sync_times: RecentSamples,
     operation_times: RecentSamples,
     appended_bytes: RecentSamples,
+}
+
+impl Progress {
+    /// Counts a time without room like one operation. A slow disk can complete each of its own
+    /// operations, and still block all appends.
+    fn note_room(&mut self, has_room: bool, now: Duration) {
+        if !has_room {
+            self.full_since.get_or_insert(now);
+        } else if let Some(since) = self.full_since.take() {
+            self.operation_times.add_duration(now, now.saturating_sub(since));
+        }
+    }
 }
 
 /// An operation for which clients may wait. It ends when this is dropped.
@@ -166,6 +180,7 @@ impl<T> Drop for Operation<'_, T> {
             progress.sync_times.add_duration(now, elapsed);
             progress.synced_at = Some(now);
         }
+        progress.note_room(disk.has_room(), now);
         if disk.has_room() || disk.unwritten_bytes.load(Relaxed) < self.unwritten_bytes {
             progress.drained = progress.now;
         }
@@ -254,12 +269,14 @@ impl<T> DiskQueues<T> {
     fn report(&self, data_dir: &Path) -> DiskReport {
         let now = self.clock.now();
         let ago_ms = |time: Duration| as_ms(now.saturating_sub(time));
-        let progress = abort_if_poisoned(self.progress.lock());
+        let mut progress = abort_if_poisoned(self.progress.lock());
+        progress.note_room(self.has_room(), now);
+        let oldest = progress.operations.first().map(|(_, started)| *started);
         DiskReport {
             path: data_dir.display().to_string(),
             sync_us: progress.sync_times.summary(now).typical_duration_us(),
             synced_ago_ms: progress.synced_at.map(ago_ms),
-            waiting_ms: progress.operations.first().map_or(0, |(_, started)| ago_ms(*started)),
+            waiting_ms: oldest.into_iter().chain(progress.full_since).min().map_or(0, ago_ms),
             longest_ms: progress.operation_times.summary(now).max / 1_000,
             bytes_per_second: progress.appended_bytes.rate(now),
         }
@@ -321,6 +338,20 @@ mod tests {
             assert!(!disk.refuses_appends(Patience::Producer));
         });
         assert_eq!(disk.check_progress(), Some(false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_time_without_room_is_reported_although_operations_end() {
+        let disk = DiskQueues::<()>::new(100, 1, RunningClock::default());
+        disk.unwritten_bytes.store(200, Relaxed);
+        for _ in 0..3 {
+            let _sync = disk.begin_sync();
+            tokio::time::advance(Duration::from_millis(50)).await;
+        }
+        assert_eq!(disk.report(Path::new("")).waiting_ms, 100);
+        disk.watch(|| disk.unwritten_bytes.store(99, Relaxed));
+        let report = disk.report(Path::new(""));
+        assert_eq!((report.waiting_ms, report.longest_ms), (0, 100));
     }
 
     #[test]

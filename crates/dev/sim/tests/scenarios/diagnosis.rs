@@ -103,7 +103,7 @@ fn names(fault: Fault, words: &'static [&'static str]) {
 
 #[test]
 fn a_slow_or_half_connected_broker_comes_first() {
-    names(Fault::Gray(GrayFailure::StalledSyncs), &["broker 103", "has not responded"]);
+    names(Fault::Gray(GrayFailure::StalledSyncs), &["broker 103", "has blocked requests"]);
     names(Fault::Gray(GrayFailure::SlowSyncs(200)), &["broker 103", "a sync takes"]);
     names(Fault::Gray(GrayFailure::Starved(300)), &["broker 103", "CPU"]);
     names(Fault::Gray(GrayFailure::UnreachableFrom(None)), &["broker 103", "fetch"]);
@@ -111,7 +111,7 @@ fn a_slow_or_half_connected_broker_comes_first() {
 
 #[test]
 fn a_fault_that_the_cluster_does_not_avoid_comes_first() {
-    names(Fault::Unavoided(GrayFailure::StalledSyncs), &["broker 103", "has not responded"]);
+    names(Fault::Unavoided(GrayFailure::StalledSyncs), &["broker 103", "has blocked requests"]);
     names(Fault::Unavoided(GrayFailure::UnreachableFrom(None)), &["broker 103", "unable to fetch"]);
 }
 
