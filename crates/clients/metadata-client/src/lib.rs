@@ -8,6 +8,7 @@
 //! | [`ControllerDiscovery`] | finds the controller by asking all metadata nodes at the same time |
 //! | [`KeptSession`] | keeps a session of the key-value store, for locks |
 //! | [`PeerWatch`] | detects within milliseconds that the process of a peer has ended |
+//! | [`QuorumClock`] | finds the time on which most metadata nodes agree |
 //! | [`RegistryClient`] | calls the schema registry of this cluster, or another one |
 //! | [`HttpClient`] | sends a single request, with a timeout and a maximum response size |
 //! | [`ForwardClient`] | forwards requests of other users, and streams the responses |
@@ -34,6 +35,7 @@ pub mod forward;
 pub mod http;
 mod kept_session;
 pub mod metadata;
+pub mod quorum_clock;
 pub mod registry;
 mod retry;
 mod routes;
@@ -47,6 +49,7 @@ pub use forward::{ForwardBody, ForwardClient, ForwardRequest};
 pub use http::{HttpClient, HttpError, HttpOptions, HttpRequest, HttpResponse, OpenResponse};
 pub use kept_session::KeptSession;
 pub use metadata::{MetadataClient, MetadataClientOptions};
+pub use quorum_clock::QuorumClock;
 pub use registry::{RegistryCallError, RegistryClient, RegistryLogin};
 pub use retry::RetryPolicy;
 pub use routes::Routes;

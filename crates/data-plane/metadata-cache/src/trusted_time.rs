@@ -9,9 +9,8 @@
 
 use std::path::{Path, PathBuf};
 
+use metadata_client::quorum_clock::DIFFERENCE_MAX_MS;
 use runtime::{atomic_file, blocking};
-
-use crate::wall_clock::DIFFERENCE_MAX_MS;
 
 /// A longer outage counts as a jump of the clock.
 const OUTAGE_MAX_MS: i64 = 3_600_000;

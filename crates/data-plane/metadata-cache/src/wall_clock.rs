@@ -15,13 +15,12 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering},
+        atomic::{AtomicBool, AtomicI64, Ordering},
     },
     time::Duration,
 };
 
-use futures_util::{StreamExt, stream::FuturesUnordered};
-use metadata_client::{HttpClient, api};
+use metadata_client::{HttpClient, QuorumClock, quorum_clock::DIFFERENCE_MAX_MS};
 use record_batch::LeaderTime;
 use runtime::{
     StopSignal, TaskKind, Tasks,
@@ -34,9 +33,6 @@ use crate::{
     peer_time::{PeerClocks, PeerTime},
     trusted_time::{TimeFile, TrustedTime},
 };
-
-/// The wall clock and the controllers' clocks agree if they differ by at most this much, in ms.
-pub(crate) const DIFFERENCE_MAX_MS: i64 = 120_000;
 
 /// The time between two checks of the local clocks.
 const TICK: Duration = Duration::from_secs(1);
@@ -51,14 +47,8 @@ const TICKS_CONFIRMED: u32 = 30;
 /// The number of ticks between queries while the clock is unconfirmed.
 const TICKS_UNCONFIRMED: u32 = 2;
 
-/// The timeout for a request to a controller. A comparison is off by at most half of this.
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The value of [`Shared::offset_ms`] until a majority of the controllers has responded.
+/// The value of [`Shared::trusted_offset_ms`] until a time is trusted.
 const UNKNOWN: i64 = i64::MIN;
-
-/// The value of [`Shared::offset_ms`] while the controllers' clocks disagree with each other.
-const DISPUTED: i64 = i64::MIN + 1;
 
 /// The wall time, and whether it is confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,16 +140,12 @@ impl ClockState {
 /// result.
 #[derive(Debug, Clone)]
 pub struct WallClock {
-    monotonic: MonotonicClock,
     shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
 struct Shared {
-    /// The controllers' time minus the monotonic time in ms, or [`UNKNOWN`] or [`DISPUTED`].
-    offset_ms: AtomicI64,
-    /// The number of controllers that agree on `offset_ms`.
-    agreeing: AtomicU32,
+    controllers: QuorumClock,
     /// The result of [`TrustedTime::observe`], or [`UNKNOWN`].
     trusted_offset_ms: AtomicI64,
     /// A copy of [`TrustedTime::was_behind`].
@@ -170,12 +156,11 @@ impl WallClock {
     /// Creates a clock that no controller has confirmed.
     pub fn new(monotonic: MonotonicClock) -> Self {
         let shared = Shared {
-            offset_ms: AtomicI64::new(UNKNOWN),
-            agreeing: AtomicU32::new(0),
+            controllers: QuorumClock::new(monotonic),
             trusted_offset_ms: AtomicI64::new(UNKNOWN),
             was_behind: AtomicBool::new(false),
         };
-        Self { monotonic, shared: Arc::new(shared) }
+        Self { shared: Arc::new(shared) }
     }
 
     /// Returns the current time. After all clocks have jumped back, it continues from the time
@@ -199,16 +184,21 @@ impl WallClock {
 
     /// Returns the last accepted time, continued on the monotonic clock, in ms since 1970.
     pub fn trusted_ms(&self) -> Option<i64> {
-        time_at(&self.shared.trusted_offset_ms, self.monotonic_ms())
+        self.trusted_at(self.monotonic_ms())
+    }
+
+    fn trusted_at(&self, monotonic_ms: i64) -> Option<i64> {
+        let offset_ms = self.shared.trusted_offset_ms.load(Ordering::Relaxed);
+        (offset_ms != UNKNOWN).then(|| offset_ms.saturating_add(monotonic_ms))
     }
 
     fn agreed_time(&self, monotonic_ms: i64) -> WallTime {
-        let controllers_ms = time_at(&self.shared.offset_ms, monotonic_ms);
-        likely_time(clock::timestamp_ms(), controllers_ms, self.shared.agreeing.load(Ordering::Relaxed))
+        let controllers = &self.shared.controllers;
+        likely_time(clock::timestamp_ms(), controllers.time_at(monotonic_ms), controllers.agreeing())
     }
 
     fn check_for_jump(&self, agreed: WallTime, monotonic_ms: i64) -> WallTime {
-        let checked = likely_time(agreed.ms, time_at(&self.shared.trusted_offset_ms, monotonic_ms), 1);
+        let checked = likely_time(agreed.ms, self.trusted_at(monotonic_ms), 1);
         WallTime {
             is_confirmed: agreed.is_confirmed && checked.is_confirmed && !self.was_behind(),
             ..checked
@@ -221,12 +211,11 @@ impl WallClock {
 
     /// Returns the current result of the comparison.
     pub fn state(&self) -> ClockState {
-        if self.shared.offset_ms.load(Ordering::Relaxed) == DISPUTED {
+        if self.shared.controllers.is_disputed() {
             return ClockState::Disputed;
         }
         let wall_ms = clock::timestamp_ms();
-        let compare_with = |offset_ms| compare(wall_ms, time_at(offset_ms, self.monotonic_ms()));
-        match (compare_with(&self.shared.offset_ms), compare_with(&self.shared.trusted_offset_ms)) {
+        match (compare(wall_ms, self.shared.controllers.now_ms()), compare(wall_ms, self.trusted_ms())) {
             (ClockState::Agrees(_), ClockState::Agrees(_) | ClockState::Differs(0..))
                 if self.was_behind() =>
             {
@@ -241,14 +230,14 @@ impl WallClock {
     /// Returns the wall clock minus the controllers' clocks in ms, also during the pause after a
     /// jump. `None` until a majority of the controllers has responded, and while they disagree.
     pub fn difference_ms(&self) -> Option<i64> {
-        let controllers_ms = time_at(&self.shared.offset_ms, self.monotonic_ms())?;
+        let controllers_ms = self.shared.controllers.now_ms()?;
         Some(clock::timestamp_ms().saturating_sub(controllers_ms))
     }
 
     fn update_trust(&self, trusted: &mut TrustedTime, pause: Duration) {
         let wall_ms = clock::timestamp_ms();
         let monotonic_ms = self.monotonic_ms();
-        if compare(wall_ms, time_at(&self.shared.offset_ms, monotonic_ms)).is_confirmed() {
+        if compare(wall_ms, self.shared.controllers.time_at(monotonic_ms)).is_confirmed() {
             let offset_ms = trusted.observe(wall_ms - monotonic_ms, monotonic_ms, clock::as_signed_ms(pause));
             self.shared.trusted_offset_ms.store(offset_ms, Ordering::Relaxed);
             self.shared.was_behind.store(trusted.was_behind, Ordering::Relaxed);
@@ -256,28 +245,12 @@ impl WallClock {
     }
 
     fn monotonic_ms(&self) -> i64 {
-        i64::try_from(self.monotonic.now_ms()).unwrap_or(i64::MAX)
-    }
-
-    /// Applies the responses of one round. `offsets_ms` are the controllers' times minus the
-    /// monotonic time, and `nodes` is the number of controllers. Responses from a minority change
-    /// nothing, because the known difference stays valid on the monotonic clock. Returns whether
-    /// there was a majority.
-    fn update(&self, offsets_ms: &[i64], nodes: usize) -> bool {
-        let majority = nodes / 2 + 1;
-        if offsets_ms.len() < majority {
-            return false;
-        }
-        let majority_time = majority_time(offsets_ms, majority);
-        let (offset_ms, agreeing) = majority_time.unwrap_or((DISPUTED, 0));
-        self.shared.agreeing.store(agreeing, Ordering::Relaxed);
-        self.shared.offset_ms.store(offset_ms, Ordering::Relaxed);
-        true
+        self.shared.controllers.monotonic_ms()
     }
 
     /// Confirms the clock as it is now, for tests without controllers.
     pub fn confirm(&self) {
-        self.update(&[clock::timestamp_ms().saturating_sub(self.monotonic_ms())], 1);
+        self.shared.controllers.update(&[self.shared.controllers.own_offset_ms()], 1);
         self.update_trust(&mut TrustedTime::new(None), Duration::ZERO);
     }
 
@@ -324,8 +297,10 @@ impl WallClock {
             let interval = if self.state().is_confirmed() { TICKS_CONFIRMED } else { TICKS_UNCONFIRMED };
             if ticks >= interval || !has_responses {
                 ticks = 0;
-                let Some(offsets_ms) = stop.or(self.ask(http, nodes)).await else { return };
-                has_responses |= self.update(&offsets_ms, nodes.len());
+                let Some(offsets_ms) = stop.or(self.shared.controllers.ask(http, nodes)).await else {
+                    return;
+                };
+                has_responses |= self.shared.controllers.update(&offsets_ms, nodes.len());
             }
             let pause = config.get(CLOCK_JUMP_PAUSE_MS);
             if trusted.is_none() {
@@ -361,18 +336,6 @@ impl WallClock {
         }
     }
 
-    /// Requests the time from all controllers in parallel.
-    async fn ask(&self, http: &HttpClient, nodes: &[String]) -> Vec<i64> {
-        let requests = nodes.iter().map(|node| async {
-            let sent_ms = self.monotonic_ms();
-            let response = api::controller().timeout(ASK_TIMEOUT).send(http, node).await.ok()?;
-            let middle_ms = i64::midpoint(sent_ms, self.monotonic_ms());
-            Some(i64::try_from(response.timestamp).ok()?.saturating_sub(middle_ms))
-        });
-        let responses: FuturesUnordered<_> = requests.collect();
-        responses.filter_map(std::future::ready).collect().await
-    }
-
     /// Logs a change of the state.
     fn report(&self, was_confirmed: &mut Option<bool>) {
         let state = self.state();
@@ -385,12 +348,6 @@ impl WallClock {
             tracing::warn!(event = "clock.unconfirmed", "{}", state.describe());
         }
     }
-}
-
-/// Converts an offset of [`Shared`] to a wall time, if it is known.
-fn time_at(offset_ms: &AtomicI64, monotonic_ms: i64) -> Option<i64> {
-    let offset_ms = offset_ms.load(Ordering::Relaxed);
-    (offset_ms > DISPUTED).then(|| offset_ms.saturating_add(monotonic_ms))
 }
 
 fn compare(wall_ms: i64, controllers_ms: Option<i64>) -> ClockState {
@@ -414,22 +371,6 @@ fn likely_time(wall_ms: i64, controllers_ms: Option<i64>, agreeing: u32) -> Wall
     WallTime { ms, is_confirmed }
 }
 
-/// Returns the time on which at least `majority` clocks agree, and the number of clocks that do.
-fn majority_time(offsets_ms: &[i64], majority: usize) -> Option<(i64, u32)> {
-    let near = |of: i64| {
-        let mut near: Vec<i64> = offsets_ms
-            .iter()
-            .copied()
-            .filter(|other| other.saturating_sub(of).saturating_abs() <= DIFFERENCE_MAX_MS)
-            .collect();
-        near.sort_unstable();
-        near
-    };
-    let best = offsets_ms.iter().map(|offset_ms| near(*offset_ms)).max_by_key(Vec::len)?;
-    let median_ms = best.get(best.len() / 2).copied()?;
-    (best.len() >= majority).then(|| (median_ms, u32::try_from(best.len()).unwrap_or(u32::MAX)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -442,15 +383,15 @@ mod tests {
         let clock = WallClock::new(MonotonicClock::start());
         let right = clock::timestamp_ms() - clock.monotonic_ms();
         assert_eq!((clock.state(), clock.now().confirmed_ms()), (ClockState::Unknown, None));
-        clock.update(&[right], 3);
+        clock.shared.controllers.update(&[right], 3);
         assert_eq!(clock.state(), ClockState::Unknown);
-        clock.update(&[right, right + 10], 3);
+        clock.shared.controllers.update(&[right, right + 10], 3);
         clock.update_trust(&mut TrustedTime::new(None), Duration::ZERO);
         assert!(clock.now().confirmed_ms().is_some());
         // Missing responses do not revoke the confirmation.
-        clock.update(&[], 3);
+        clock.shared.controllers.update(&[], 3);
         assert!(clock.now().confirmed_ms().is_some());
-        clock.update(&[right, right + 10 * DAY], 3);
+        clock.shared.controllers.update(&[right, right + 10 * DAY], 3);
         assert_eq!((clock.state(), clock.now().confirmed_ms()), (ClockState::Disputed, None));
     }
 
@@ -471,16 +412,6 @@ mod tests {
     }
 
     #[test]
-    fn one_controller_with_a_wrong_clock_is_outvoted() {
-        let offset = |offsets: &[i64]| majority_time(offsets, 2).map(|(offset_ms, _)| offset_ms);
-        assert_eq!(offset(&[NOW, NOW + 5, NOW + 10 * DAY]), Some(NOW + 5));
-        assert_eq!(offset(&[NOW - 10 * DAY, NOW, NOW + 5]), Some(NOW + 5));
-        assert_eq!(offset(&[NOW, NOW + 10 * DAY]), None, "a majority needs two equal clocks");
-        assert_eq!(offset(&[NOW, i64::MAX, i64::MIN]), None);
-        assert_eq!(offset(&[]), None);
-    }
-
-    #[test]
     fn records_are_stamped_with_the_most_likely_time() {
         let stamp = |wall_ms, agreeing| likely_time(wall_ms, Some(NOW), agreeing);
         assert_eq!(stamp(NOW + 5, 3), WallTime { ms: NOW + 5, is_confirmed: true });
@@ -498,7 +429,7 @@ mod tests {
     fn the_difference_is_known_during_the_pause_after_a_jump() {
         let clock = WallClock::new(MonotonicClock::start());
         assert_eq!(clock.difference_ms(), None);
-        clock.update(&[clock::timestamp_ms() - clock.monotonic_ms() - 60_000], 1);
+        clock.shared.controllers.update(&[clock::timestamp_ms() - clock.monotonic_ms() - 60_000], 1);
         clock.update_trust(&mut TrustedTime::new(Some(clock::timestamp_ms() + DAY)), Duration::MAX);
         assert!(matches!(clock.state(), ClockState::Jumped(_)));
         assert!(matches!(clock.difference_ms(), Some(50_000..70_000)));
@@ -513,7 +444,7 @@ mod tests {
         assert!(matches!(clock.state(), ClockState::Jumped(..0)));
         assert!(clock.now().ms >= before_jump_ms && !clock.now().is_confirmed);
         assert!(clock.now_for_timers().ms < before_jump_ms && !clock.now_for_timers().is_confirmed);
-        clock.shared.offset_ms.store(UNKNOWN, Ordering::Relaxed);
-        assert!(clock.now().ms >= before_jump_ms, "also before the controllers have responded");
+        clock.shared.controllers.update(&[0, DAY], 3);
+        assert!(clock.now().ms >= before_jump_ms, "also without a time of the controllers");
     }
 }

@@ -52,6 +52,7 @@ pub(super) async fn restore(
     };
     if !request.force {
         Box::pin(check_defaults(&api, topic_id)).await?;
+        api.consensus.read(|state| state.deleted_topics().get(topic_id).map_or(Ok(()), check_disks))?;
     }
     let command = Command::RestoreTopic { topic_id, topic_name, always_inherits: true };
     let (outcome, version) = match proposer.propose(command).await {
@@ -60,6 +61,21 @@ pub(super) async fn restore(
     };
     wait_for_brokers(&api, version).await?;
     topic_response(outcome, StatusCode::OK, &permissions)
+}
+
+/// Refuses an undo that cannot return all records. A new disk gets no copies of deleted topics.
+fn check_disks(deleted: &DeletedTopic) -> ApiResult<()> {
+    let mut lost = deleted.lost_partitions();
+    let Some(first) = lost.next() else { return Ok(()) };
+    let detail = format!(
+        "topic `{}` has lost the records of {} of its {} partitions, such as partition {first}, because \
+         their disks were replaced after its deletion; restore it from a backup, or add --force (REST: \
+         `force`) to get what remains",
+        deleted.topic.topic_name,
+        1 + lost.count(),
+        deleted.topic.partitions.len(),
+    );
+    Err(ProblemResponse::from_code(ErrorCode::InvalidConfig, detail))
 }
 
 /// Refuses an undo after which stricter defaults could remove records. An operator who lowers a

@@ -14,7 +14,7 @@ use common::{
 use futures_util::future::BoxFuture;
 use http_api::{ControllerInfo, ErrorCode, query::WriteQuery};
 use metadata_core::{Allowance, Command, CommandOutcome, CommandResult, Proposal, RequestId, Sender};
-use runtime::{TaskKind, Tasks, budget::Reservation, clock};
+use runtime::{TaskKind, Tasks, budget::Reservation};
 use tokio::time::timeout;
 
 use super::{
@@ -174,7 +174,7 @@ impl Proposer {
             }
             memory = self.reserve(sender, &proposal.command, json_bytes).await?;
         }
-        proposal.time_ms = clock::unix_ms();
+        proposal.time_ms = self.api.controller.command_time_ms();
         let outcome = Box::pin(async move {
             let _memory = memory;
             consensus.propose(proposal).await

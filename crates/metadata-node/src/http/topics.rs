@@ -21,7 +21,6 @@ use http_api::{
 };
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, Rejection};
-use runtime::clock;
 use settings::{SettingFamily, topic_config::is_read_only};
 use uuid::Uuid;
 
@@ -155,7 +154,7 @@ pub(super) async fn delete(
     }
     let topic_name = existing_name(&name)?;
     proposer.charge_partitions(proposer.partition_count(&topic_name))?;
-    let time_ms = (!query.purge).then(clock::unix_ms);
+    let time_ms = (!query.purge).then(|| api.controller.command_time_ms());
     match proposer.propose(Command::DeleteTopic { topic_name, topic_id: query.topic_id, time_ms }).await? {
         (CommandOutcome::TopicDeleted, version) => {
             wait_for_brokers(&api, version).await?;

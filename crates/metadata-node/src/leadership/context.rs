@@ -7,7 +7,10 @@ use std::{
 
 use common::Broker;
 use http_api::{Livez, routes};
-use metadata_client::{HttpClient, HttpOptions, HttpRequest, PeerWatch, PeerWatchOptions};
+use metadata_client::{
+    HttpClient, HttpOptions, HttpRequest, PeerWatch, PeerWatchOptions, QuorumClock,
+    quorum_clock::DIFFERENCE_MAX_MS,
+};
 use metadata_core::{Command, Proposal, health::HealthJudge};
 use runtime::{
     clock::{self, MonotonicClock},
@@ -47,6 +50,7 @@ pub(super) struct LeaderContext {
     pub(super) config: ControllerConfig,
     /// The clock of the judge. It keeps its reports between terms, until they are too old.
     pub(super) clock: MonotonicClock,
+    quorum_clock: QuorumClock,
     health: Mutex<HealthJudge>,
 }
 
@@ -64,6 +68,7 @@ impl LeaderContext {
             http: HttpClient::new(http_options),
             peers: PeerWatch::new(PeerWatchOptions::default()),
             clock: MonotonicClock::start(),
+            quorum_clock: QuorumClock::new(MonotonicClock::start()),
             health: Mutex::new(HealthJudge::new(clock::as_ms(config.timings.session_timeout))),
             config,
         }
@@ -72,6 +77,25 @@ impl LeaderContext {
     /// Lock order: the applied state first, then the judge.
     pub(super) fn health(&self) -> MutexGuard<'_, HealthJudge> {
         abort_if_poisoned(self.health.lock())
+    }
+
+    /// Compares the clocks of all nodes. Returns the Unix time in ms on which most of them agree.
+    pub(super) async fn compare_clocks(&self) -> Option<u64> {
+        let this = self.consensus.node_id();
+        let others = self.consensus.status().members.into_iter().filter(|node| node.node_id != this);
+        let others: Vec<String> = others.map(|node| node.url).collect();
+        let mut offsets_ms = self.quorum_clock.ask(&self.http, &others).await;
+        offsets_ms.push(self.quorum_clock.own_offset_ms());
+        self.quorum_clock.update(&offsets_ms, others.len() + 1);
+        self.quorum_clock.now_ms()?.try_into().ok()
+    }
+
+    /// Returns the Unix time in ms for a command. Several nodes outvote this one's clock.
+    pub(super) fn command_time_ms(&self) -> u64 {
+        let own_ms = clock::unix_ms();
+        let agreed_ms = self.quorum_clock.now_ms().filter(|_| self.quorum_clock.agreeing() > 1);
+        let agreed_ms = agreed_ms.and_then(|ms| u64::try_from(ms).ok());
+        agreed_ms.filter(|ms| ms.abs_diff(own_ms) > DIFFERENCE_MAX_MS.unsigned_abs()).unwrap_or(own_ms)
     }
 
     /// Probes the address of `broker` to check whether the registered process is still running.
@@ -90,7 +114,7 @@ impl LeaderContext {
     /// Proposes a command on the controller's own behalf. Returns whether its outcome is known.
     pub(super) async fn propose(&self, command: Command) -> bool {
         let proposal = Proposal {
-            time_ms: clock::unix_ms(),
+            time_ms: self.command_time_ms(),
             author: format!("controller:{}", self.consensus.node_id()),
             principal: None,
             sender: None,

@@ -98,6 +98,11 @@ impl Controller {
         self.heartbeats.subscribe()
     }
 
+    /// Returns the Unix time in ms for a command. Several nodes outvote this one's clock.
+    pub(crate) fn command_time_ms(&self) -> u64 {
+        self.context.command_time_ms()
+    }
+
     pub(crate) fn session_timeout(&self) -> Duration {
         self.context.config.timings.session_timeout
     }

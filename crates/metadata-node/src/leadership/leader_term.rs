@@ -47,8 +47,9 @@ const JUDGEMENT_INTERVAL: Duration = Duration::from_millis(500);
 /// The time that a restored broker gets to join the ISRs before the next leader rebalance.
 const REJOIN_TIME: Duration = Duration::from_secs(3);
 
-/// The interval between scans for deleted topics that can no longer be restored.
-const PURGE_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval between comparisons of the nodes' clocks. Each is followed by a scan for deleted
+/// topics that can no longer be restored.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The maximum number of partitions in one rebalance command. The next command follows immediately.
 const REBALANCE_PARTITIONS_MAX: usize = 1_000;
@@ -92,8 +93,7 @@ pub(super) struct LeaderTerm {
     /// `None` while a demotion or a restoration is being proposed.
     next_judgement: Option<Instant>,
     overload_warnings: WarningLimit,
-    /// The time of the next scan for deleted topics that can no longer be restored.
-    next_purge: Instant,
+    next_clock_check: Instant,
     topic_expiry: TopicExpiry,
     /// Whether the metadata may have changed since the last refresh.
     needs_refresh: bool,
@@ -118,6 +118,7 @@ enum ProposalResult {
     DemotionSet { is_restored: bool },
     FeatureLevelRaised { done: bool },
     BrokersAdded { done: bool },
+    ClocksCompared { unix_ms: Option<u64> },
     TopicsPurged,
 }
 
@@ -143,7 +144,7 @@ impl LeaderTerm {
             confirmed: false,
             next_judgement: Some(Instant::now()),
             overload_warnings: WarningLimit::default(),
-            next_purge: Instant::now(),
+            next_clock_check: Instant::now(),
             topic_expiry: TopicExpiry::default(),
             needs_refresh: true,
             next_refresh: Instant::now(),
@@ -205,8 +206,8 @@ impl LeaderTerm {
         if self.next_rebalance.is_some_and(|at| at <= now) {
             self.rebalance_leaders(now);
         }
-        if self.next_purge <= now {
-            self.purge_topics(now);
+        if self.next_clock_check <= now {
+            self.compare_clocks(now);
         }
         let next_push = if self.confirmed { self.pushes.start_due(&self.context) } else { None };
         let next_refresh = self.needs_refresh.then_some(self.next_refresh);
@@ -219,7 +220,7 @@ impl LeaderTerm {
             next_deadline,
             self.next_rebalance,
             self.next_judgement,
-            Some(self.next_purge),
+            Some(self.next_clock_check),
         ]
         .into_iter()
         .flatten()
@@ -383,12 +384,19 @@ impl LeaderTerm {
         self.next_rebalance = Some(self.leader_return.next_due().map_or(regular, |due| due.min(regular)));
     }
 
+    fn compare_clocks(&mut self, now: Instant) {
+        self.next_clock_check = now + CLOCK_CHECK_INTERVAL;
+        let context = Arc::clone(&self.context);
+        self.proposals.push(Box::pin(async move {
+            ProposalResult::ClocksCompared { unix_ms: context.compare_clocks().await }
+        }));
+    }
+
     /// Deletes the data of deleted topics that can no longer be restored.
-    fn purge_topics(&mut self, now: Instant) {
-        self.next_purge = now + PURGE_INTERVAL;
-        let time_ms = clock::unix_ms();
+    fn purge_topics(&mut self, unix_ms: u64) {
+        let now = Instant::now();
         let topic_ids =
-            self.context.consensus.read(|state| self.topic_expiry.find_expired(state, now, time_ms));
+            self.context.consensus.read(|state| self.topic_expiry.find_expired(state, now, unix_ms));
         if topic_ids.is_empty() {
             return;
         }
@@ -451,7 +459,10 @@ impl LeaderTerm {
             | ProposalResult::BrokersAdded { done: false } => {
                 self.add_configured_brokers();
             }
-            ProposalResult::BrokersAdded { done: true } | ProposalResult::TopicsPurged => {}
+            ProposalResult::ClocksCompared { unix_ms: Some(unix_ms) } => self.purge_topics(unix_ms),
+            ProposalResult::BrokersAdded { done: true }
+            | ProposalResult::ClocksCompared { unix_ms: None }
+            | ProposalResult::TopicsPurged => {}
             ProposalResult::FeatureLevelRaised { done: false } => self.raise_feature_level(),
             ProposalResult::Fenced { done: true } => self.fencing.clear(),
             // Fencing a broker twice has no effect.

@@ -1,13 +1,15 @@
 //! Decides when the records of deleted topics are purged.
 //!
-//! The deadline of a topic is a wall time, so a wrong clock could end it early. The monotonic clock
-//! must confirm it: either this controller has known the topic for its whole retention, or the
-//! deadline has been in the past for `clock.jump.pause.ms`. Only the first rule applies to topics
-//! that are deleted after the clock has jumped back, because their deadlines can be too early.
+//! The deadline of a topic is a wall time on which most nodes agree. Their clocks can jump
+//! together, so the monotonic clock must confirm it: either this controller has known the topic for
+//! its whole retention, or the deadline has been in the past for `clock.jump.pause.ms`. Only the
+//! first rule applies to topics that are deleted after a jump back, because their deadlines can be
+//! too early.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use common::{MetadataVersion, TopicId};
+use metadata_client::quorum_clock::DIFFERENCE_MAX_MS;
 use metadata_core::State;
 use settings::{
     TopicConfig,
@@ -34,7 +36,7 @@ struct ExpiryTimes {
 impl TopicExpiry {
     /// Returns the topics to purge.
     pub(super) fn find_expired(&mut self, state: &State, now: Instant, unix_ms: u64) -> Vec<TopicId> {
-        self.has_jumped_back |= unix_ms < self.searched_ms;
+        self.has_jumped_back |= unix_ms.saturating_add(DIFFERENCE_MAX_MS.unsigned_abs()) < self.searched_ms;
         self.searched_ms = unix_ms;
         let configs = state.broker_configs();
         if configs.cluster_value(LOG_CLEANUP_PAUSED) {

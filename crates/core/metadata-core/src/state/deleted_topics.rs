@@ -69,6 +69,15 @@ impl DeletedTopic {
         self.electable(partition).any(|it| it == broker.broker_id).then_some(partition)
     }
 
+    /// Returns the partitions whose complete replicas were all on disks that are now lost.
+    pub fn lost_partitions(&self) -> impl Iterator<Item = PartitionId> {
+        let is_lost = |partition: &&Partition| {
+            partition.replicas.iter().any(|id| self.has_lost_disk(*id))
+                && self.electable(partition).next().is_none()
+        };
+        self.topic.partitions.iter().filter(is_lost).map(|partition| partition.id)
+    }
+
     fn is_intact(&self, broker: &Broker) -> bool {
         // A loss can have happened at any time between its epoch and the next registration.
         let epoch = broker.broker_epoch;

@@ -1,13 +1,13 @@
 //! A deleted topic returns with the progress of its groups, even if its name was used meanwhile.
 
 use common::{Offset, PartitionId, TopicId};
-use http_api::topics::RestoreTopicRequest;
+use http_api::{broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
 use kafka_client::{ClusterOptions, Consumer, ConsumerOptions, StartAt, TopicPartition};
 use kafka_wire::ErrorCode;
-use metadata_client::api;
+use metadata_client::{HttpClient, api};
 use record_batch::{BatchBuilder, ProducerId, ProducerStamp};
 use serde_json::{Value, json};
-use sim::{eventually, scenario, sleep_ms};
+use sim::{eventually, scenario, scenario_with_nodes, sleep_ms};
 
 use crate::support::{
     BrokerFixture,
@@ -218,5 +218,52 @@ fn only_retries_are_duplicates_of_batches_from_before_a_deletion() {
         assert_eq!(send(1, "d").await, Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
         assert_eq!((send(0, "c").await, send(1, "d").await), (Ok(2), Ok(3)));
         assert_eq!(send(0, "c").await, Ok(2), "a retry");
+    });
+}
+
+#[test]
+fn a_wrong_clock_of_the_controller_does_not_shorten_the_undo() {
+    for days in [2, -2] {
+        scenario_with_nodes(3, async move |cluster| {
+            cluster.extend_deadline(120_000);
+            cluster.start_brokers(&[101], &[]).await;
+            let configs = [("clock.jump.pause.ms".to_owned(), Some("0".to_owned()))].into();
+            cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
+            for topic in ["before", "after"] {
+                create_topic(cluster, topic, 1, &[101]).await;
+            }
+            delete_topic(cluster, "before").await;
+            let (controller, _) = cluster.observe_controller().await.unwrap();
+            cluster.move_clock(controller, days * 86_400_000).await;
+            delete_topic(cluster, "after").await;
+            // Each controller searches for deleted topics every 30 s.
+            sleep_ms(35_000).await;
+            cluster.crash(controller).await;
+            sleep_ms(35_000).await;
+            assert_eq!(cluster.call(api::deleted_topics()).await.len(), 2, "{days} days");
+        });
+    }
+}
+
+#[test]
+fn a_topic_whose_disks_were_replaced_is_restored_only_by_force() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&[101, 102], &[]).await;
+        let kept = create_topic(cluster, "kept", 1, &[101, 102]).await;
+        let lost = create_topic(cluster, "lost", 1, &[101]).await;
+        for topic in ["kept", "lost"] {
+            delete_topic(cluster, topic).await;
+        }
+        cluster.crash(101).await;
+        cluster.replace_files(101, Default::default()).await;
+        cluster.start(101).await;
+        cluster.wait_until_ready(101).await;
+
+        let plain = RestoreTopicRequest::default();
+        let refusal = api::restore_topic(lost, &plain).send(&HttpClient::default(), &cluster.url(1)).await;
+        let refusal = refusal.unwrap_err().to_string();
+        assert!(refusal.contains("has lost the records of 1 of its 1 partitions"), "{refusal}");
+        cluster.call(api::restore_topic(kept, &plain)).await;
+        cluster.call(api::restore_topic(lost, &RestoreTopicRequest { force: true, ..plain })).await;
     });
 }
