@@ -15,7 +15,7 @@ use backup::{
     expire::{ExpiredBackups, expire, plan_expiry},
     manifest::{self, Manifest},
     restore::{BackupPart, RestoreOptions, plan::RestorePlan, restore},
-    verify::verify,
+    verify::{VerifiedBackup, verify},
 };
 use clap::{Args, Subcommand};
 use common::Offset;
@@ -280,13 +280,12 @@ impl BackupCommand {
                     .await
                     .map_err(failure)?;
                 verified.damage.iter().for_each(|damage| say!("{damage}"));
-                let objects = count(verified.objects, "object");
-                let size = text::size(verified.bytes);
                 if verified.damage.is_empty() {
                     report_missing(&manifest, false)?;
-                    say!("backup {} is intact: {objects}, {size}", manifest.id);
-                    return Ok(());
+                    let VerifiedBackup { objects, bytes, .. } = verified;
+                    return connection.output.emit(&IntactBackup { id: manifest.id, objects, bytes });
                 }
+                let objects = count(verified.objects, "object");
                 let advice = "later backups share these objects, so create a new backup with --full";
                 let message =
                     format!("the backup is damaged: {} of {objects}; {advice}", verified.damage.len());
@@ -383,11 +382,16 @@ impl RestoreArgs {
         if restored.keys > 0 {
             say!("restored {} of the key-value store", count(restored.keys, "key"));
         }
-        if restored.failures.is_empty() {
-            Ok(())
-        } else {
-            Err(Failure::failed("the restore is not complete"))
+        if !restored.failures.is_empty() {
+            return Err(Failure::failed("the restore is not complete"));
         }
+        if plan.topics.iter().flat_map(|topic| &topic.partitions).any(|it| !it.missing.is_empty()) {
+            let advice = "`dmq backup verify` lists them, and `dmq backup list` shows the complete backups";
+            return Err(Failure::failed(format!(
+                "the restore has ended, but the backup lacked records; {advice}"
+            )));
+        }
+        Ok(())
     }
 }
 
@@ -453,6 +457,21 @@ pub(super) fn failure(error: BackupError) -> Failure {
         BackupError::Call(error) => error.into(),
         BackupError::Request(message) => Failure::failed(message),
         error => Failure::failed(error),
+    }
+}
+
+/// A backup that has passed its verification.
+#[derive(Serialize)]
+struct IntactBackup {
+    id: String,
+    objects: usize,
+    bytes: u64,
+}
+
+impl Render for IntactBackup {
+    fn render(&self, out: &mut dyn Write) -> io::Result<()> {
+        let objects = count(self.objects, "object");
+        writeln!(out, "backup {} is intact: {objects}, {}", self.id, text::size(self.bytes))
     }
 }
 

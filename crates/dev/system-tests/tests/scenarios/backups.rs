@@ -532,7 +532,7 @@ async fn a_restored_topic_does_not_inherit_stricter_defaults() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_incomplete_backup_fails_its_verification() {
+async fn an_incomplete_backup_fails_its_verification_and_its_restore() {
     let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| spec.nodes = 1).await;
     let shell = Shell::new(&mut cluster);
     run(&shell, &["topic", "create", "orders", "--assignment", "103"]).await;
@@ -541,6 +541,13 @@ async fn an_incomplete_backup_fails_its_verification() {
     run(&shell, &["backup", "create", "backups", "--allow-missing"]).await;
     let verified = shell.run(&["backup", "verify", "backups"]).await;
     assert!(verified.exit == 1 && verified.stderr.contains("orders-0: offsets"), "{}", verified.stderr);
+    let restore = ["backup", "restore", "backups", "--topic", "orders", "--as", "copy"];
+    let restored = shell.run(&restore).await;
+    assert!(
+        restored.exit == 1 && restored.stderr.contains("the backup lacked records"),
+        "{}",
+        restored.stderr
+    );
 }
 
 /// The broker of another cluster takes the place of one that has not received the new topic.
