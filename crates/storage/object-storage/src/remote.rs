@@ -172,6 +172,18 @@ impl RemoteStorage {
         }
     }
 
+    pub(crate) async fn remove_empty_directories(&self, directory: &str) {
+        fn remove(path: &FilePath) {
+            let entries = fs::read_dir(path).into_iter().flatten().flatten();
+            entries.filter(|it| it.file_type().is_ok_and(|it| it.is_dir())).for_each(|it| remove(&it.path()));
+            // A directory that remains does no harm.
+            let _ = fs::remove_dir(path);
+        }
+        if let Some(path) = self.directory.as_ref().map(|root| root.join(directory)) {
+            blocking::run(move || remove(&path)).await;
+        }
+    }
+
     pub(crate) async fn start_upload(&self, name: &str) -> Result<Upload, StorageError> {
         let upload = self.store.put_multipart(&self.path(name)).await;
         let upload = upload.map_err(|error| from_write_error(name, &error))?;

@@ -119,6 +119,14 @@ impl ObjectStorage {
         }
     }
 
+    /// Removes a directory of a file system, and those below it, unless they contain files. Other
+    /// stores have no directories.
+    pub async fn remove_empty_directories(&self, directory: &str) {
+        if let Backend::Remote(remote) = &self.backend {
+            remote.remove_empty_directories(directory).await;
+        }
+    }
+
     /// Creates a writer for a large object. The object is created only by [`ObjectWriter::finish`].
     pub fn writer(&self, name: &str) -> ObjectWriter {
         ObjectWriter::new(self.clone(), name)

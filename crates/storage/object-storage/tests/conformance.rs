@@ -20,6 +20,18 @@ async fn directory() {
 }
 
 #[tokio::test]
+async fn only_empty_directories_are_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = ObjectStorage::open(dir.path().to_str().unwrap(), []).unwrap();
+    for name in ["a/deleted/0/x", "a/kept/0/x"] {
+        storage.put(name, Bytes::new()).await.unwrap();
+    }
+    storage.delete("a/deleted/0/x").await.unwrap();
+    storage.remove_empty_directories("a").await;
+    assert!(!dir.path().join("a/deleted").exists() && dir.path().join("a/kept/0/x").exists());
+}
+
+#[tokio::test]
 async fn a_failed_check_leaves_no_objects() {
     let simulated = SimulatedStorage::new();
     let storage = ObjectStorage::from(simulated.clone());

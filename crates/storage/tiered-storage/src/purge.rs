@@ -36,6 +36,7 @@ pub async fn purge_topic(storage: &ObjectStorage, topic_id: TopicId) -> Result<u
     if deleted > 0 {
         return Ok(deleted);
     }
+    storage.remove_empty_directories(&topic_directory(topic_id)).await;
     storage.delete(&topic_marker(topic_id)).await?;
     // This may have deleted the marker of an upload that ended after the listing.
     delete_objects(storage, topic_id).await

@@ -143,8 +143,7 @@ impl Sampler {
             }
             add(&member.name, total);
         }
-        // Only objects count. The empty directories of deleted topics remain, but S3 has none.
-        add("object store", DiskUsage { directories: 0.0, ..DiskUsage::read(&self.object_store) });
+        add("object store", DiskUsage::read(&self.object_store));
         for (topic, bytes) in topics {
             self.samples.add(Measure::Topics, &topic, bytes / MIB);
         }
