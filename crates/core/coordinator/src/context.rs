@@ -26,6 +26,12 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Returns the start of a loaded group's state, in Unix ms. A group without members has not
+    /// changed since its last record. `written_unix_ms` is negative if that time is unknown.
+    pub(crate) fn loaded_state_since(&self, is_empty: bool, written_unix_ms: i64) -> i64 {
+        if is_empty && written_unix_ms >= 0 { written_unix_ms } else { self.now.unix_ms }
+    }
+
     pub(crate) fn reply(&mut self, token: Token, reply: Reply) {
         self.decision.replies.push((token, reply));
     }

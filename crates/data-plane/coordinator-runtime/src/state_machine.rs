@@ -43,6 +43,9 @@ pub trait StateMachine: Debug + Sized + Send + 'static {
 
     fn new(config: Self::Config, budget: Self::Budget) -> Self;
 
+    /// Announces the Unix time in ms at which the next replayed record was written.
+    fn set_replay_time(&mut self, _unix_ms: i64) {}
+
     /// Applies a committed record. `transaction` is its producer if it belongs to a transaction.
     fn replay(
         &mut self,

@@ -8,6 +8,7 @@ use super::Coordinator;
 use crate::{
     Decision, GroupId, ProducerId, Record, Topics,
     group::{ClassicGroup, ConsumerGroup, Group},
+    share_records::{ShareGroupChange, ShareRecord},
     timers::Timer,
 };
 
@@ -43,6 +44,27 @@ impl Coordinator {
             | Record::ConsumerGroupRegularExpression { .. }) => self.replay_consumer_group(record),
             Record::Share(record) => self.replay_share_group(record),
             Record::Streams(record) => self.replay_streams_group(record),
+        }
+    }
+
+    /// Like [`replay`](Self::replay), for a record that was written at this Unix time in ms.
+    ///
+    /// The last record of a group without members shows since when it is unused. Without that time,
+    /// each failover would restart the retention of the group.
+    pub fn replay_at(&mut self, record: Record, written_unix_ms: i64) {
+        let shows_use = !matches!(
+            record,
+            Record::OffsetCommit { .. }
+                | Record::Share(ShareRecord { change: ShareGroupChange::States(_), .. })
+        );
+        let group_id = shows_use.then(|| record.group_id().clone());
+        self.replay(record);
+        match group_id.and_then(|id| self.groups.get_mut(&id)) {
+            Some(Group::Consumer(group)) => group.since_unix_ms = written_unix_ms,
+            Some(Group::Share(group)) => group.since_unix_ms = written_unix_ms,
+            Some(Group::Streams(group)) => group.known_state.1 = written_unix_ms,
+            // A classic group stores the time itself.
+            Some(Group::Classic(_)) | None => {}
         }
     }
 

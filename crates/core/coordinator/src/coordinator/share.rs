@@ -94,6 +94,9 @@ impl Coordinator {
         let requested = topics.iter().map(partitions).collect();
         if let Some((Group::Share(group), mut ctx)) = self.group(decision, &group_id, now) {
             group.update_states(&mut ctx, topics, &[]);
+            if !group.is_removable() {
+                group.store_use(&mut ctx);
+            }
         }
         Ok(self.offsets.fetch(&self.topics, &group_id, Some(requested), false))
     }
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn polls_and_failovers_delay_the_end_of_an_unused_group() {
+    fn polls_delay_the_end_of_an_unused_group_but_failovers_do_not() {
         let mut coordinators = Coordinators(
             Coordinator::new(CoordinatorConfig::default()),
             Coordinator::new(CoordinatorConfig::default()),
@@ -212,9 +215,10 @@ mod tests {
         let poll = ConvertToShareGroup { group_id: "g".into(), topics: Vec::new() };
         let later = Now { unix_ms: 7_000, ..NOW };
         let decision = coordinators.0.handle(Token(0), poll.into(), later);
-        assert_eq!((decision.records.len(), unused_since(&coordinators.0)), (0, Some(7_000)));
+        assert_eq!(unused_since(&coordinators.0), Some(7_000));
+        decision.records.into_iter().for_each(|record| coordinators.1.replay_at(record, 7_000));
         coordinators.1.activate(Arc::default(), Now { unix_ms: 9_000, ..NOW });
-        assert_eq!(unused_since(&coordinators.1), Some(9_000));
+        assert_eq!(unused_since(&coordinators.1), Some(7_000));
     }
 
     #[test]

@@ -18,8 +18,7 @@ pub(crate) enum RetentionStart {
 }
 
 impl RetentionStart {
-    /// The start for a group that the coordinator assigns. The time at which it became empty is not
-    /// stored, so the period restarts after each failover.
+    /// The start for a group that the coordinator assigns.
     pub(crate) fn of(empty_since_unix_ms: Option<i64>, is_subscribed: bool) -> Self {
         match empty_since_unix_ms {
             Some(unix_ms) => Self::EmptySince(unix_ms),

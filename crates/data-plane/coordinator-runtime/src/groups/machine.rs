@@ -26,6 +26,7 @@ const PARTITIONS_PER_PLACE: usize = 32;
 pub(crate) struct GroupMachine {
     coordinator: Coordinator,
     memory: CoordinatorMemory,
+    replay_unix_ms: i64,
 }
 
 impl StateMachine for GroupMachine {
@@ -38,7 +39,11 @@ impl StateMachine for GroupMachine {
 
     fn new(config: CoordinatorConfig, memory: CoordinatorMemory) -> Self {
         let coordinator = Coordinator::new(config).with_pool(memory.pool.clone());
-        Self { coordinator, memory }
+        Self { coordinator, memory, replay_unix_ms: -1 }
+    }
+
+    fn set_replay_time(&mut self, unix_ms: i64) {
+        self.replay_unix_ms = unix_ms;
     }
 
     fn replay(
@@ -49,7 +54,7 @@ impl StateMachine for GroupMachine {
     ) -> Result<(), ReplayError> {
         match (codec::decode(key, value), transaction) {
             (Ok(Some(record)), Some(producer)) => self.coordinator.replay_transactional(producer, record),
-            (Ok(Some(record)), None) => self.coordinator.replay(record),
+            (Ok(Some(record)), None) => self.coordinator.replay_at(record, self.replay_unix_ms),
             (Ok(None), _) => {}
             (Err(error), _) if error.is_from_newer_broker() => {
                 return Err(ReplayError::FromNewerBroker(error.to_string()));

@@ -132,6 +132,7 @@ fn replay_batch<M: StateMachine>(batch: &Batch<'_>, progress: &mut Progress<M>) 
             continue;
         }
         progress.records += 1;
+        progress.machine.set_replay_time(record.timestamp_ms);
         let transaction = attributes.is_transactional().then_some(producer);
         match progress.machine.replay(record.key.unwrap_or_default(), record.value, transaction) {
             Ok(()) => {}

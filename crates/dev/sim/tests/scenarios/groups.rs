@@ -5,15 +5,17 @@ use http_api::elections::ElectLeadersRequest;
 use kafka_wire::{
     ErrorCode, Records,
     messages::{
-        DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, HeartbeatRequest,
-        JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest,
-        OffsetDeleteRequest, OffsetFetchRequest, ProduceRequest, SyncGroupRequest,
+        ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest,
+        HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, ListGroupsRequest,
+        OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, ProduceRequest,
+        StreamsGroupHeartbeatRequest, SyncGroupRequest,
         join_group::JoinGroupRequestProtocol,
         leave_group::MemberIdentity,
         offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
         offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic},
         offset_fetch::{OffsetFetchRequestGroup, OffsetFetchResponsePartitions},
         produce::{PartitionProduceData, TopicProduceData},
+        streams_group_heartbeat::{Subtopology, Topology},
         sync_group::SyncGroupRequestAssignment,
     },
 };
@@ -279,6 +281,59 @@ fn offsets_of_a_group_without_members_expire() {
         for (ms, offset) in [(59_900, 5), (61_100, -1)] {
             committed.sleep_until_ms(ms).await;
             assert_eq!(client.offset("g").await.committed_offset, offset, "after {ms} ms");
+        }
+    });
+}
+
+#[test]
+fn a_failover_does_not_restart_the_retention_of_unused_groups() {
+    scenario(async |cluster| {
+        let retention = ["offsets.retention.minutes=1", "offsets.retention.check.interval.ms=1000"];
+        let broker = start_coordinator(cluster, &[NO_REBALANCE_DELAY, &retention].concat()).await;
+        let mut client = Client::new(&broker).await;
+        for group in ["consumer", "streams"] {
+            assert_eq!(client.commit(8, &commit(group, 5, None)).await, ErrorCode::NONE);
+        }
+        sleep_ms(10_000).await;
+        let used = Stopwatch::start();
+        let mut consumer = ConsumerGroupHeartbeatRequest {
+            group_id: "consumer".into(),
+            member_id: "m".into(),
+            rebalance_timeout_ms: 30_000,
+            subscribed_topic_names: Some(vec!["orders".into()]),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        let source_topics = vec!["orders".to_owned()];
+        let subtopology = Subtopology { subtopology_id: "0".into(), source_topics, ..Default::default() };
+        let mut streams = StreamsGroupHeartbeatRequest {
+            group_id: "streams".into(),
+            member_id: "m".into(),
+            process_id: Some("p".into()),
+            rebalance_timeout_ms: 30_000,
+            topology: Some(Topology { subtopologies: vec![subtopology], ..Default::default() }),
+            active_tasks: Some(Vec::new()),
+            standby_tasks: Some(Vec::new()),
+            warmup_tasks: Some(Vec::new()),
+            ..Default::default()
+        };
+        for epoch in [0, -1] {
+            (consumer.member_epoch, streams.member_epoch) = (epoch, epoch);
+            assert_eq!(client.call(1, &consumer).await.error_code, ErrorCode::NONE);
+            assert_eq!(client.call(0, &streams).await.error_code, ErrorCode::NONE);
+            streams.topology = None;
+        }
+        let poll = json!({"topics": ["orders"], "maxWaitMs": 0});
+        assert_eq!(broker.post("/api/v1/groups/share/poll", &poll).await.status, 200);
+
+        used.sleep_until_ms(30_000).await;
+        cluster.restart(101).await;
+        for (ms, status) in [(58_000, 200), (65_000, 404)] {
+            used.sleep_until_ms(ms).await;
+            for group in ["consumer", "streams", "share"] {
+                let found = broker.get(&format!("/api/v1/groups/{group}")).await;
+                assert_eq!(found.status, status, "{group} after {ms} ms");
+            }
         }
     });
 }

@@ -45,7 +45,7 @@ pub(crate) struct ConsumerGroup {
     pub(super) raised_ms: Option<i64>,
     /// The time at which the group entered its current state, as far as this coordinator knows, in
     /// ms since 1970.
-    pub(super) since_unix_ms: i64,
+    pub(crate) since_unix_ms: i64,
     /// The state that `since_unix_ms` refers to.
     pub(super) known_state: GroupState,
     /// The number of partitions in the last target assignment, which an overdrawn group cannot

@@ -41,7 +41,7 @@ impl ConsumerGroup {
                 ctx.set_timer(timer, member.metadata.rebalance_timeout_ms);
             }
         }
-        self.since_unix_ms = ctx.now.unix_ms;
+        self.since_unix_ms = ctx.loaded_state_since(self.is_empty(), self.since_unix_ms);
         self.known_state = self.state();
         self.note_assigned_partitions();
     }

@@ -30,7 +30,7 @@ pub(crate) struct ShareGroup {
     pub(super) states_owner: Owner,
     /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
     pub(super) raised_ms: Option<i64>,
-    pub(super) since_unix_ms: i64,
+    pub(crate) since_unix_ms: i64,
     /// When a poll was last reported or the partition list last changed.
     pub(super) used_unix_ms: i64,
     /// The number of partitions in the last target assignment, which an overdrawn group cannot

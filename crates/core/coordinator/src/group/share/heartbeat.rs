@@ -172,10 +172,9 @@ impl ShareGroup {
         self.remove(ctx, &gone);
     }
 
-    /// Gives all members a full session timeout after the group is loaded. The log does not contain
-    /// the time at which the last member left.
+    /// Gives all members a full session timeout after the group is loaded.
     pub(crate) fn activate(&mut self, ctx: &mut Context<'_>) {
-        self.since_unix_ms = ctx.now.unix_ms;
+        self.since_unix_ms = ctx.loaded_state_since(self.is_empty(), self.since_unix_ms);
         self.assigned_partitions = Some(self.targets.values().map(|target| target.iter().count()).sum());
         let members: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in &members {

@@ -93,6 +93,11 @@ impl ShareGroup {
         self.write(ctx, ShareGroupChange::Group(Some(ShareGroupEpoch { epoch })));
     }
 
+    /// Writes a record whose time shows the next coordinator that the group was in use.
+    pub(crate) fn store_use(&mut self, ctx: &mut Context<'_>) {
+        self.write_epoch(ctx, self.epoch);
+    }
+
     pub(super) fn write_member_tombstones(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
         self.write(ctx, ShareGroupChange::Current(member_id.clone(), None));
         self.write(ctx, ShareGroupChange::Target(member_id.clone(), None));

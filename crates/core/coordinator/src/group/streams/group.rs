@@ -52,7 +52,7 @@ pub(crate) struct StreamsGroup {
     /// The time at which this coordinator last bumped the epoch, on the monotonic clock in ms.
     pub(super) raised_ms: Option<i64>,
     /// The last known state, and since when the group has it, in ms since 1970.
-    pub(super) known_state: (GroupState, i64),
+    pub(crate) known_state: (GroupState, i64),
 
     /// The memory of the group itself.
     pub(in crate::group) memory: Charge,

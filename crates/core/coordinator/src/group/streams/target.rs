@@ -40,7 +40,7 @@ impl StreamsGroup {
             }
             self.assign_if_due(ctx);
         }
-        self.known_state = (self.state(), ctx.now.unix_ms);
+        self.known_state = (self.state(), ctx.loaded_state_since(self.is_empty(), self.known_state.1));
     }
 
     /// Handles changed topics. Also retries an assignment that waits for memory.
