@@ -29,6 +29,9 @@ const FINAL_EPOCH: i32 = -1;
 /// First version that identifies topics by id.
 const TOPIC_IDS_SINCE: i16 = 13;
 
+/// A session without a request for this long is removed, even if there is room.
+const ABANDONED_AFTER: Duration = Duration::from_mins(10);
+
 /// The fetch sessions of all clients.
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
@@ -215,6 +218,13 @@ impl FetchSessions {
         bytes: usize,
         now: Instant,
     ) -> bool {
+        // Clients that crash never end their sessions.
+        let is_abandoned = |cached: &CachedSession| {
+            now.saturating_duration_since(cached.last_used) > self.eviction.max(ABANDONED_AFTER)
+        };
+        let abandoned: Vec<i32> =
+            table.sessions.iter().filter(|(_, it)| is_abandoned(it)).map(|(id, _)| *id).collect();
+        abandoned.into_iter().for_each(|id| table.remove(id));
         let room = || self.memory.read(|shares| shares.room(owner, Class::Ordinary, self.bytes_max));
         while (table.sessions.len() >= self.slots || bytes > room())
             && let Some(unused) = self.find_unused(table, now)

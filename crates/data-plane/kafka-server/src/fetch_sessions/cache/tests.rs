@@ -189,6 +189,17 @@ fn a_user_cannot_take_the_memory_of_others() {
 }
 
 #[test]
+fn abandoned_sessions_are_removed_before_the_cache_is_full() {
+    let sessions = sessions(10);
+    let start = Instant::now();
+    for (minutes, expected) in [(0, 1), (9, 2), (11, 2), (30, 1)] {
+        let now = start + Duration::from_mins(minutes);
+        respond_at(now, &sessions, request(0, 0, &[(0, 0)]), |_| 0, &[]).unwrap();
+        assert_eq!(sessions.lock().sessions.len(), expected, "after {minutes} min");
+    }
+}
+
+#[test]
 fn more_important_sessions_evict_others() {
     let sessions = sessions(2);
     let now = Cell::new(Instant::now());
