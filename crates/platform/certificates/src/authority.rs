@@ -83,7 +83,7 @@ impl CertificateAuthority {
     }
 
     pub(crate) fn create_kind(kind: AuthorityKind, valid_for: Duration) -> Result<Self, CertificateError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let id = CertificateParams::default().key_identifier(&key);
         let id = format!("{:.8}", hex::encode(id));
         let name = format!("{} {id}", kind.name);
@@ -173,7 +173,7 @@ impl CertificateAuthority {
         valid_for: Duration,
     ) -> Result<IssuedCertificate, CertificateError> {
         let name = name.into();
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = CertificateParams::new(hosts.to_vec())?;
         params.subject_alt_names.push(SanType::URI(name.to_string().try_into()?));
         params.distinguished_name = distinguished_name(&name.holder.to_string());
@@ -189,7 +189,7 @@ impl CertificateAuthority {
     /// # Errors
     /// Returns an error if the name is invalid.
     pub fn issue_user(&self, user: &str, valid_for: Duration) -> Result<IssuedCertificate, CertificateError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = CertificateParams::default();
         params.distinguished_name = distinguished_name(user);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -264,4 +264,19 @@ pub(crate) fn validity<T: std::ops::Add<Duration, Output = T> + From<SystemTime>
     let now = Duration::from_secs(now.as_secs());
     let at = |time: Duration| T::from(UNIX_EPOCH) + time;
     (at(now.saturating_sub(CLOCK_TOLERANCE)), at(now.saturating_add(valid_for)))
+}
+
+/// `rcgen` defaults to P-384, whose handshakes need several times the CPU time.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_use_the_curve_p_256() {
+        assert_eq!(new_key().unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
 }
