@@ -7,6 +7,9 @@
 
 #![cfg(target_os = "linux")]
 
+#[cfg(target_arch = "x86_64")]
+mod copy;
+
 use std::{
     alloc::{GlobalAlloc, Layout, System},
     ffi::c_long,
