@@ -52,14 +52,14 @@ pub(super) static ACTIVITIES: [Activity; 7] = [
     Activity {
         name: "producers",
         per_year: 750_000,
-        clients_max: 16,
+        clients_max: 64,
         creates: &[("connections", 1), ("producer ids", 1)],
         run: |clients, number| clients.produce(number).boxed(),
     },
     Activity {
         name: "transactional producers",
         per_year: 250_000,
-        clients_max: 24,
+        clients_max: 96,
         creates: &[
             ("connections", 1),
             ("producer ids", 1),
@@ -71,7 +71,7 @@ pub(super) static ACTIVITIES: [Activity; 7] = [
     Activity {
         name: "jobs",
         per_year: 100_000,
-        clients_max: 4,
+        clients_max: 16,
         creates: &[("jobs", JOBS_PER_CLIENT)],
         run: |clients, number| clients.work(number).boxed(),
     },
@@ -85,7 +85,7 @@ pub(super) static ACTIVITIES: [Activity; 7] = [
     Activity {
         name: "groups",
         per_year: 50_000,
-        clients_max: 12,
+        clients_max: 24,
         creates: &[("groups", 1)],
         run: |clients, number| clients.use_group(number).boxed(),
     },
