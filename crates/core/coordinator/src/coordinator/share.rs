@@ -94,9 +94,7 @@ impl Coordinator {
         let requested = topics.iter().map(partitions).collect();
         if let Some((Group::Share(group), mut ctx)) = self.group(decision, &group_id, now) {
             group.update_states(&mut ctx, topics, &[]);
-            if !group.is_removable() {
-                group.store_use(&mut ctx);
-            }
+            group.store_use(&mut ctx);
         }
         Ok(self.offsets.fetch(&self.topics, &group_id, Some(requested), false))
     }
@@ -151,8 +149,8 @@ mod tests {
     use crate::{
         CoordinatorConfig, GroupId, GroupType, Reply, Request, TopicInfo, Topics,
         api::{
-            CollectGroupStats, ListGroups, OffsetCommit, OffsetCommitPartition, OffsetCommitTopic,
-            OffsetFetch,
+            CollectGroupStats, DeleteGroup, ListGroups, OffsetCommit, OffsetCommitPartition,
+            OffsetCommitTopic, OffsetFetch,
         },
     };
 
@@ -162,6 +160,11 @@ mod tests {
     struct Coordinators(Coordinator, Coordinator);
 
     impl Coordinators {
+        fn new() -> Self {
+            let new = || Coordinator::new(CoordinatorConfig::default());
+            Self(new(), new())
+        }
+
         fn handle(&mut self, request: impl Into<Request>) -> Reply {
             let mut decision = self.0.handle(Token(0), request.into(), NOW);
             for record in decision.records {
@@ -174,6 +177,11 @@ mod tests {
             let Self(one, other) = self;
             [one, other].map(|coordinator| coordinator.offsets.count(group_id))
         }
+    }
+
+    fn shared_topic() -> SharedTopic {
+        let name = TopicName::new("t").unwrap();
+        SharedTopic { topic_id: TopicId(Uuid::nil()), name, partitions: vec![0], added: Vec::new() }
     }
 
     #[test]
@@ -197,34 +205,41 @@ mod tests {
     }
 
     #[test]
-    fn polls_delay_the_end_of_an_unused_group_but_failovers_do_not() {
-        let mut coordinators = Coordinators(
-            Coordinator::new(CoordinatorConfig::default()),
-            Coordinator::new(CoordinatorConfig::default()),
-        );
+    fn polls_and_resets_delay_the_end_of_an_unused_group_but_failovers_do_not() {
         let unused_since = |coordinator: &Coordinator| {
             let groups =
                 coordinator.collect_group_stats(&CollectGroupStats { with_offsets: false, ids: None });
             groups.first().and_then(|group| group.unused_since_ms)
         };
-        let name = TopicName::new("t").unwrap();
-        let topic =
-            SharedTopic { topic_id: TopicId(Uuid::nil()), name, partitions: vec![0], added: Vec::new() };
-        coordinators.handle(ConvertToShareGroup { group_id: "g".into(), topics: vec![topic] });
-        assert_eq!(unused_since(&coordinators.0), Some(0));
         let poll = ConvertToShareGroup { group_id: "g".into(), topics: Vec::new() };
-        let later = Now { unix_ms: 7_000, ..NOW };
-        let decision = coordinators.0.handle(Token(0), poll.into(), later);
-        assert_eq!(unused_since(&coordinators.0), Some(7_000));
-        decision.records.into_iter().for_each(|record| coordinators.1.replay_at(record, 7_000));
-        coordinators.1.activate(Arc::default(), Now { unix_ms: 9_000, ..NOW });
-        assert_eq!(unused_since(&coordinators.1), Some(7_000));
+        let reset =
+            ChangeShareStates { group_id: "g".into(), added: vec![shared_topic()], removed: Vec::new() };
+        for request in [Request::from(poll), reset.into()] {
+            let mut coordinators = Coordinators::new();
+            coordinators.handle(ConvertToShareGroup { group_id: "g".into(), topics: vec![shared_topic()] });
+            assert_eq!(unused_since(&coordinators.0), Some(0));
+            let decision = coordinators.0.handle(Token(0), request, Now { unix_ms: 7_000, ..NOW });
+            assert_eq!(unused_since(&coordinators.0), Some(7_000));
+            decision.records.into_iter().for_each(|record| coordinators.1.replay_at(record, 7_000));
+            coordinators.1.activate(Arc::default(), Now { unix_ms: 9_000, ..NOW });
+            assert_eq!(unused_since(&coordinators.1), Some(7_000));
+        }
+    }
+
+    #[test]
+    fn a_deleted_group_that_never_had_members_does_not_return_after_a_failover() {
+        let mut coordinators = Coordinators::new();
+        let removed = vec![shared_topic().topic_id];
+        coordinators.handle(ConvertToShareGroup { group_id: "g".into(), topics: vec![shared_topic()] });
+        coordinators.handle(ChangeShareStates { group_id: "g".into(), added: Vec::new(), removed });
+        coordinators.handle(DeleteGroup { group_id: "g".into() });
+        assert_eq!(coordinators.0.list_groups(&ListGroups::default()), []);
+        assert_eq!(coordinators.1.list_groups(&ListGroups::default()), []);
     }
 
     #[test]
     fn a_group_without_members_becomes_a_share_group_and_keeps_its_offsets_until_it_has_started() {
-        let new = || Coordinator::new(CoordinatorConfig::default());
-        let mut coordinators = Coordinators(new(), new());
+        let mut coordinators = Coordinators::new();
         let group_id = GroupId::from("g");
         let name = TopicName::new("t").unwrap();
         let partition = OffsetCommitPartition {

@@ -19,6 +19,8 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ShareGroup {
     pub(super) id: GroupId,
+    /// Whether the log has a record of the group.
+    pub(super) is_stored: bool,
     /// The group epoch, or 0 if no member has joined yet.
     pub(super) epoch: i32,
     pub(super) assignment_epoch: i32,
@@ -66,6 +68,7 @@ impl ShareGroup {
         memory.resize(CONSUMER_GROUP_BYTES + id.as_str().len());
         Self {
             id,
+            is_stored: false,
             epoch: 0,
             assignment_epoch: 0,
             members: BTreeMap::new(),
@@ -87,7 +90,7 @@ impl ShareGroup {
 
     /// Whether the group has never written a record.
     pub(crate) fn is_removable(&self) -> bool {
-        self.is_empty() && self.epoch == 0 && self.states.is_empty()
+        !self.is_stored
     }
 
     /// Returns the time since which the group has had no members and no polls. `None` if it has

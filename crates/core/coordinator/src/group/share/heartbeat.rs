@@ -251,6 +251,7 @@ impl ShareGroup {
             return Err(GroupError::NonEmptyGroup);
         }
         self.update_states(ctx, added, removed);
+        self.store_use(ctx);
         Ok(())
     }
 

@@ -34,6 +34,7 @@ impl ShareGroup {
     /// Applies a record of this group. After compaction, records with different keys can be in any
     /// order.
     pub(crate) fn apply(&mut self, change: ShareGroupChange) {
+        self.is_stored = true;
         let member_id = match &change {
             ShareGroupChange::Member(id, _)
             | ShareGroupChange::Target(id, _)
@@ -95,7 +96,9 @@ impl ShareGroup {
 
     /// Writes a record whose time shows the next coordinator that the group was in use.
     pub(crate) fn store_use(&mut self, ctx: &mut Context<'_>) {
-        self.write_epoch(ctx, self.epoch);
+        if self.is_stored {
+            self.write_epoch(ctx, self.epoch);
+        }
     }
 
     pub(super) fn write_member_tombstones(&mut self, ctx: &mut Context<'_>, member_id: &MemberId) {
