@@ -21,6 +21,7 @@ use http_api::{
 };
 use record_service::problems;
 use runtime::{TaskKind, clock};
+use settings::broker_config;
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep, sleep_until},
@@ -312,7 +313,9 @@ fn without_records(problem: Option<Problem>) -> Result<Bytes, Problem> {
 /// not wait for the response.
 fn report_poll(sender: &GroupSender, start: PollStart) {
     let service = &sender.service;
-    if !service.reported_groups.is_due(&sender.group_id) {
+    let minutes = service.partitions.services().config().get(broker_config::OFFSETS_RETENTION_MINUTES);
+    let retention = Duration::from_mins(u64::try_from(minutes).unwrap_or(0));
+    if !service.reported_groups.is_due(&sender.group_id, retention) {
         return;
     }
     // The group has already started in its topics.
