@@ -21,6 +21,7 @@ use http_api::{
 };
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, Rejection};
+use runtime::clock;
 use settings::{SettingFamily, topic_config::is_read_only};
 use uuid::Uuid;
 
@@ -154,7 +155,8 @@ pub(super) async fn delete(
     }
     let topic_name = existing_name(&name)?;
     proposer.charge_partitions(proposer.partition_count(&topic_name))?;
-    let time_ms = (!query.purge).then(|| api.controller.command_time_ms());
+    // The agreed time is behind after a suspension. Only an early deadline loses records.
+    let time_ms = (!query.purge).then(|| api.controller.command_time_ms().max(clock::unix_ms()));
     match proposer.propose(Command::DeleteTopic { topic_name, topic_id: query.topic_id, time_ms }).await? {
         (CommandOutcome::TopicDeleted, version) => {
             wait_for_brokers(&api, version).await?;

@@ -246,6 +246,24 @@ fn a_wrong_clock_of_the_controller_does_not_shorten_the_undo() {
 }
 
 #[test]
+fn a_suspension_before_the_deletion_does_not_shorten_the_undo() {
+    scenario_with_nodes(3, async |cluster| {
+        cluster.extend_deadline(120_000);
+        cluster.start_brokers(&[101], &[]).await;
+        let configs = [("clock.jump.pause.ms".to_owned(), Some("0".to_owned()))].into();
+        cluster.call(api::alter_broker_configs(None, &AlterBrokerConfigsRequest { configs })).await;
+        create_topic(cluster, "orders", 1, &[101]).await;
+        for server in [1, 2, 3, 101] {
+            cluster.move_clock(server, 2 * 86_400_000).await;
+        }
+        delete_topic(cluster, "orders").await;
+        // The controller searches for deleted topics every 30 s.
+        sleep_ms(35_000).await;
+        assert_eq!(cluster.call(api::deleted_topics()).await.len(), 1);
+    });
+}
+
+#[test]
 fn a_topic_whose_disks_were_replaced_is_restored_only_by_force() {
     scenario(async |cluster| {
         cluster.start_brokers(&[101, 102], &[]).await;
