@@ -373,7 +373,8 @@ impl RestoreArgs {
         let topics = count(restored.topics, "topic");
         let groups = count(restored.groups.len(), "group");
         let size = text::size(restored.bytes);
-        if options.new_name.is_some() && !options.with_offsets && restored.groups.is_empty() {
+        let sets_offsets = options.new_name.is_none() || options.with_offsets;
+        if !sets_offsets && restored.groups.is_empty() {
             say!("restored {topics} with {size} and no offsets of groups; --with-offsets includes them");
         } else {
             say!("restored {topics} with {size} and the committed offsets of {groups}");
@@ -385,10 +386,13 @@ impl RestoreArgs {
         if !restored.failures.is_empty() {
             return Err(Failure::failed("the restore is not complete"));
         }
-        if plan.topics.iter().flat_map(|topic| &topic.partitions).any(|it| !it.missing.is_empty()) {
+        let mut partitions = plan.topics.iter().flat_map(|topic| &topic.partitions);
+        let lacks_records = partitions.any(|it| !it.missing.is_empty());
+        if lacks_records || sets_offsets && manifest.missing_groups.is_some() {
+            let lacked = if lacks_records { "records" } else { "groups" };
             let advice = "`dmq backup verify` lists them, and `dmq backup list` shows the complete backups";
             return Err(Failure::failed(format!(
-                "the restore has ended, but the backup lacked records; {advice}"
+                "the restore has ended, but the backup lacked {lacked}; {advice}"
             )));
         }
         Ok(())
