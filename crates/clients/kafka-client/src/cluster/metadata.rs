@@ -73,7 +73,8 @@ pub struct Metadata {
     pub brokers: BTreeMap<BrokerId, Address>,
     /// The requested topics that can be used.
     pub topics: BTreeMap<Arc<str>, Arc<TopicMetadata>>,
-    /// The error codes of the requested topics that cannot be used.
+    /// The error codes of the requested topics that cannot be used. Unknown topics are omitted,
+    /// because a client that runs for long would keep the name of each deleted one.
     pub errors: BTreeMap<Arc<str>, ErrorCode>,
     /// The number of metadata responses received so far.
     pub generation: u64,
@@ -94,11 +95,11 @@ impl Metadata {
                 let merged = merge_topic(name.clone(), topic, self.topics.get(&name));
                 self.errors.remove(&name);
                 self.topics.insert(name, Arc::new(merged));
+            } else if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+                self.errors.remove(&name);
+                self.topics.remove(&name);
             } else {
-                // Evict a topic only if it was deleted; all other errors are temporary.
-                if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
-                    self.topics.remove(&name);
-                }
+                // These errors are temporary, so the topic stays cached.
                 self.errors.insert(name, topic.error_code);
             }
         }
@@ -264,7 +265,7 @@ mod tests {
         failed.topics[0].error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         metadata.apply(&failed);
         assert_eq!(leader_of(&metadata, 0), None);
-        assert_eq!(metadata.errors.get("t"), Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        assert_eq!(metadata.errors.get("t"), None);
     }
 
     #[test]

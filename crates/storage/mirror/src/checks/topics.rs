@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use backup::{defaults::BrokerDefaults, replicas::ReplicaPolicy};
 use explain::text::count;
 use http_api::TopicInfo;
-use kafka_client::{ErrorCode, IsolationLevel, OffsetSpec, TopicPartition, cluster::TopicMetadata};
+use kafka_client::{IsolationLevel, OffsetSpec, TopicPartition, cluster::TopicMetadata};
 use metadata_client::api;
 use settings::{TopicConfig, topic_config::is_read_only};
 
@@ -68,7 +68,7 @@ pub(super) fn check(selection: &Selection<'_>, current: &CurrentTopics) -> Vec<C
         checks.push(Check::failure(&format!("topic {topic}"), detail));
     }
     for (topic, code) in &known.errors {
-        if is_requested(topic) && *code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+        if is_requested(topic) {
             checks.push(Check::failure(
                 &format!("topic {topic}"),
                 format!("the source reports {code}; {WAIT}"),
