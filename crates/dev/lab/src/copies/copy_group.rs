@@ -165,11 +165,14 @@ impl CopyGroup {
         ends: &BTreeMap<PartitionId, Offset>,
         deadline: Duration,
     ) -> Result<BTreeMap<PartitionId, Vec<String>>, DrillError> {
-        let view = GroupView::new(self.connect(), self.id.clone());
+        let cluster = self.connect();
+        let view = GroupView::new(cluster.clone(), self.id.clone());
         let copied = retry(deadline, async || {
-            let committed = self.committed(&view).await?;
+            // While the copiers run, one of them can have pending offsets at all times.
+            let committed = cluster.committed_offsets(&self.id).await.map_err(|error| error.to_string())?;
             let is_behind = |partition: &PartitionId, end: Offset| {
-                committed.get(partition).copied().unwrap_or_default() < end
+                let committed = committed.get(&TopicPartition::new(&self.topics.input, *partition));
+                committed.map(|it| it.offset).unwrap_or_default() < end
             };
             let behind: Vec<_> = ends.iter().filter(|&(partition, end)| is_behind(partition, *end)).collect();
             if behind.is_empty() {
