@@ -550,6 +550,29 @@ async fn an_incomplete_backup_fails_its_verification_and_its_restore() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_of_offsets_fails_if_the_backup_lacked_groups() {
+    let mut cluster = Cluster::start(dmq(), Storage::Sqlite, |spec| {
+        spec.nodes = 1;
+        spec.settings.push("offsets.topic.replication.factor=1".to_owned());
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    run(&shell, &["topic", "create", "orders", "--assignment", "101"]).await;
+    produce(&shell, "orders", "a\n").await;
+    client(&cluster).committed_offsets(GROUP).await.unwrap();
+    cluster.kill("broker-103").await;
+    run(&shell, &["backup", "create", "backups", "--allow-missing"]).await;
+    let restore = ["backup", "restore", "backups", "--topic", "orders", "--as"];
+    run(&shell, &[&restore[..], &["records"]].concat()).await;
+    let restored = shell.run(&[&restore[..], &["offsets", "--with-offsets"]].concat()).await;
+    assert!(
+        restored.exit == 1 && restored.stderr.contains("the backup lacked groups"),
+        "{}",
+        restored.stderr
+    );
+}
+
 /// The broker of another cluster takes the place of one that has not received the new topic.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_does_not_omit_a_topic_that_a_broker_does_not_know() {
