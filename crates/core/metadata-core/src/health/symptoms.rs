@@ -16,6 +16,10 @@ use super::{
 /// A peer does far better if it needs at most this fraction of the time.
 const SLOWER_BY: u64 = 4;
 
+/// The same for timers. Processes that share saturated cores get similar CPU times whatever their
+/// loads are, and the timers of the busiest one are several times as late as the others'.
+const TIMERS_SLOWER_BY: u64 = 10;
+
 /// Loads below these are all similar.
 pub(super) const LIGHT_BYTES_PER_SECOND: u64 = 4 << 20;
 const LIGHT_CPU_PERCENT: u64 = 10;
@@ -146,8 +150,9 @@ impl<'a, I: Iterator<Item = &'a Observation<'a>> + Clone> Peers<I> {
         let is_similar = |peer: &&Observation<'_>| {
             load_factor(process.cpu_percent, peer.report.process.cpu_percent, LIGHT_CPU_PERCENT) == 1
         };
-        let other_us = Peers(self.0.clone().filter(is_similar))
-            .majority(|peer| peer.report.process.timer_delay_us.filter(|us| *us <= own_us / SLOWER_BY))?;
+        let other_us = Peers(self.0.clone().filter(is_similar)).majority(|peer| {
+            peer.report.process.timer_delay_us.filter(|us| *us <= own_us / TIMERS_SLOWER_BY)
+        })?;
         let evidence = format!(
             "its process is paused or gets too little CPU time: timers fire {} late, and {} on other brokers",
             time(own_us),

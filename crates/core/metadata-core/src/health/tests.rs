@@ -156,6 +156,17 @@ fn a_busy_process_is_not_starved() {
 }
 
 #[test]
+fn the_busiest_process_on_saturated_cores_is_not_starved() {
+    for (own_ms, others_ms, is_starved) in [(30, 7, false), (45, 5, false), (45, 3, true), (450, 7, true)] {
+        let mut cluster = Cluster::new(&["a"; 3]);
+        for (id, ms) in [own_ms, others_ms, others_ms].into_iter().enumerate() {
+            cluster.report(id).process.timer_delay_us = Some(ms * 1_000);
+        }
+        assert_eq!(cluster.run(10_000) == [(0, DemotionCause::Starved)], is_starved, "{own_ms} {others_ms}");
+    }
+}
+
+#[test]
 fn the_broker_that_most_broken_links_have_in_common_is_demoted() {
     let silent = |peer, ms| LinkReport { silent_ms: Some(ms), ..link(peer) };
     let mut cluster = Cluster::new(&["a"; 3]);
