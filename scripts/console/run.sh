@@ -11,7 +11,7 @@ cd "$(dirname "$0")/../.."
 here=$PWD/scripts/console
 build=$PWD/target/console
 
-for program in node npm chromium kcat; do
+for program in node npm chromium-headless-shell kcat; do
     command -v "$program" >/dev/null || { echo "$program is not installed" >&2; exit 1; }
 done
 "$here/install.sh"

@@ -24,7 +24,7 @@ const errors = [];
 async function newPage(options = {}) {
   // Chromium's sandbox does not work as root.
   const args = process.getuid() === 0 ? ['--no-sandbox'] : [];
-  browser ??= await chromium.launch({ executablePath: '/usr/bin/chromium', args });
+  browser ??= await chromium.launch({ executablePath: '/usr/bin/chromium-headless-shell', args });
   const page = (current = await browser.newPage({ viewport: DESKTOP, baseURL: CONSOLE, ...options }));
   page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', error => errors.push(error.message));

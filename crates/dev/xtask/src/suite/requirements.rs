@@ -221,7 +221,7 @@ const REQUIREMENTS: &[Requirement] = &[
         packages: &[
             ("nodejs", Program("node")),
             ("npm", Program("npm")),
-            ("chromium", Program("chromium")),
+            ("chromium-headless-shell", Program("chromium-headless-shell")),
             ("curl", Program("curl")),
             ("jq", Program("jq")),
             ("kcat", Program("kcat")),
