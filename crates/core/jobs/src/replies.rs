@@ -42,6 +42,8 @@ pub struct TakenJob {
     pub blocked_until_ms: Option<i64>,
     /// The numbers of partitions at the first attempt of a delivery.
     pub partitions: Option<PartitionCounts>,
+    /// Whether an earlier reply for the same lease has contained the job.
+    pub is_repeated: bool,
 }
 
 /// The result of an acknowledgement.

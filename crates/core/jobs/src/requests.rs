@@ -64,7 +64,7 @@ pub struct EnqueueJobs {
 }
 
 /// Takes the first ready jobs. If the request is repeated with the same lease, the reply contains
-/// the same jobs.
+/// the same jobs. A delivery also gets further ones.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TakeJobs {
     pub queue: TopicName,

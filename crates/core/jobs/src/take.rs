@@ -6,8 +6,8 @@ use std::{ops::Bound, sync::Arc};
 use common::Token;
 
 use crate::{
-    JobId, JobLease, JobPhase, JobPlace, JobResult, JobState, Jobs, JobsError, PartitionCounts, Reply,
-    ReturnJobs, StopWaiting, TakeJobs, TakenJob, context::QueueContext, job::PAGE_BYTES, queue::Queue,
+    JobBody, JobId, JobLease, JobPhase, JobPlace, JobResult, JobState, Jobs, JobsError, PartitionCounts,
+    Reply, ReturnJobs, StopWaiting, TakeJobs, TakenJob, context::QueueContext, job::PAGE_BYTES, queue::Queue,
 };
 
 /// The maximum number of waiting workers per queue.
@@ -59,7 +59,12 @@ impl Queue {
         // these jobs during a pause, while the target still recognizes their records as duplicates.
         let held = self.taken_by(request.lease);
         if !held.is_empty() {
-            let jobs = held.iter().filter_map(|id| self.taken(id)).collect();
+            let held = held.iter().filter_map(|id| self.taken(id));
+            let mut jobs: Vec<_> = held.map(|job| TakenJob { is_repeated: true, ..job }).collect();
+            // Records for an unavailable partition must not stop those for the others.
+            if request.deliver_to.is_some() {
+                jobs.extend(self.grant(context, &request, &jobs).unwrap_or_default());
+            }
             return context.reply(token, Reply::TakeJobs(Ok(jobs)));
         }
         self.end_wait(context, request.lease);
@@ -67,7 +72,7 @@ impl Queue {
         if let Some(ids) = self.leases.get_mut(&request.lease) {
             ids.retain(|id| self.jobs.contains_key(id));
         }
-        let jobs = self.grant(context, &request);
+        let jobs = self.grant(context, &request, &[]);
         if !jobs.as_ref().is_ok_and(Vec::is_empty) || !request.waits {
             return context.reply(token, Reply::TakeJobs(jobs));
         }
@@ -111,7 +116,7 @@ impl Queue {
     pub(crate) fn serve_workers(&mut self, context: &mut QueueContext) {
         while self.counts.ready > 0 && !self.settings.is_paused {
             let Some((token, request, memory)) = self.waiting.remove_first() else { return };
-            let jobs = self.grant(context, &request);
+            let jobs = self.grant(context, &request, &[]);
             if jobs.as_ref().is_ok_and(Vec::is_empty) {
                 // All ready jobs had expired.
                 return self.waiting.insert(token, request, memory);
@@ -120,16 +125,26 @@ impl Queue {
         }
     }
 
-    /// Leases the first ready jobs to a worker, up to [`PAGE_BYTES`].
-    fn grant(&mut self, context: &mut QueueContext, request: &TakeJobs) -> Result<Vec<TakenJob>, JobsError> {
+    /// Leases the first ready jobs to a worker, up to [`PAGE_BYTES`] with those that it holds.
+    fn grant(
+        &mut self,
+        context: &mut QueueContext,
+        request: &TakeJobs,
+        held: &[TakenJob],
+    ) -> Result<Vec<TakenJob>, JobsError> {
+        // Deliveries also read the stored bodies of all their jobs.
+        let size_of = |body: &JobBody| match request.deliver_to {
+            Some(_) => usize::try_from(body.size_bytes()).unwrap_or(usize::MAX),
+            None => body.escaped_bytes(),
+        };
         let mut jobs = Vec::new();
-        let mut bytes = 0;
+        let mut bytes = held.iter().map(|job| size_of(&job.body)).fold(0, usize::saturating_add);
         if self.settings.is_paused {
             return Ok(Vec::new());
         }
         self.check_delivery(context)?;
         let mut start = Bound::Unbounded;
-        while jobs.len() < request.jobs_max && bytes < PAGE_BYTES {
+        while held.len() + jobs.len() < request.jobs_max && bytes < PAGE_BYTES {
             let Some((place, id)) = self.first_ready(start) else { break };
             start = Bound::Excluded(place);
             if self.jobs.get(&id).is_some_and(|it| it.job.seems_expired(context.now)) {
@@ -150,13 +165,7 @@ impl Queue {
                 job.progress.partitions = job.progress.partitions.filter(applies).or(request.partitions);
             });
             if let Some(body) = self.jobs.get(&id).map(|it| &it.job.content.body) {
-                // Deliveries also read the stored bodies of all their jobs.
-                let size = if request.deliver_to.is_some() {
-                    usize::try_from(body.size_bytes()).unwrap_or(usize::MAX)
-                } else {
-                    body.escaped_bytes()
-                };
-                bytes = size.saturating_add(bytes);
+                bytes = size_of(body).saturating_add(bytes);
                 jobs.push(id);
             }
         }
@@ -197,6 +206,7 @@ impl Queue {
             order_key: job.content.order_key,
             blocked_until_ms: earlier.map(|(_, retry_ms)| *retry_ms),
             partitions: job.progress.partitions,
+            is_repeated: false,
         })
     }
 

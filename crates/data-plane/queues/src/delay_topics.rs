@@ -28,8 +28,8 @@ use http_api::{
     records::{JsonBytes, NewRecord, ReadRecord, RecordHeader, RequestedFormat},
 };
 use jobs::{
-    AckJobs, CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, OtherJobs,
-    PartitionCounts, SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
+    CountReadable, EnqueueJobs, FetchPositions, JobLease, JobStart, ListQueues, NewJob, PartitionCounts,
+    SourcePartition, SourceRange, TakeJobs, TakenJob, UnreadRecords,
 };
 use kafka_client::{IsolationLevel, TopicPartition};
 use record_service::{PageQuery, ReadError, convert::RecordPart};
@@ -49,7 +49,7 @@ use crate::{
     delay_headers::{due_ms, in_due_order, is_time, job_id},
     delay_turns::SMALL_BYTES,
     delayed_record::DelayedRecord,
-    due_records::DueRecords,
+    due_records::{DueRecords, LEASE_MS},
     owners,
     placement::Placement,
     problems,
@@ -74,9 +74,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of records that are read or written together. Partition leaders remember many
 /// more idempotency keys.
 const RECORDS_MAX: usize = 500;
-
-/// Duration of the lease of a delivery, in ms.
-const LEASE_MS: i64 = 60_000;
 
 /// The lease shared by all of a queue's deliveries.
 const LEASE: JobLease = JobLease(Uuid::from_u128(1));
@@ -490,17 +487,14 @@ impl Delivery {
     }
 
     /// Delivers jobs once their bodies may be loaded. If that takes too long, the next take
-    /// returns them again. Their lease is extended, so that the wait is not a failed attempt.
+    /// returns them again.
     async fn deliver_in_turn(&self, due: &DueRecords<'_>, jobs: &[TakenJob]) -> Result<(), Problem> {
         let bytes: u64 = jobs.iter().map(|job| job.body.size_bytes()).sum();
         let _turn = if bytes > SMALL_BYTES as u64 {
             let turns = &self.service.delay_turns.deliveries;
             let owner = self.pool_owner();
             let Ok(turn) = timeout(MEMORY_PAUSE, turns.take(&owner)).await else {
-                let queue = &self.topic.name;
-                let others = OtherJobs::Extend(LEASE_MS);
-                let request = AckJobs { queue: queue.clone(), lease: LEASE, jobs: Some(Vec::new()), others };
-                return requests::call(&self.service, queue, request).await.map(drop);
+                return due.extend_lease().await;
             };
             Some(turn)
         } else {

@@ -21,6 +21,9 @@ use crate::{
 /// Delay before retrying a record that the target did not accept, in ms.
 const RETRY_MS: i64 = 5_000;
 
+/// Duration of the lease of a delivery, in ms.
+pub(crate) const LEASE_MS: i64 = 60_000;
+
 /// A sequence starts no write after this time. Backups wait for running deliveries.
 const SEQUENCE_TIME_MAX: Duration = Duration::from_millis(200);
 
@@ -39,6 +42,17 @@ pub(crate) struct DueRecords<'a> {
 /// A job, and its body unless that cannot be read.
 type LoadedJob<'a> = (&'a TakenJob, Result<Bytes, Problem>);
 
+/// The consequence of a write for its job.
+enum WriteResult {
+    Written,
+    /// The target may contain the record, and its leader remembers only the latest keys. So the job
+    /// keeps the lease, and is part of each delivery until it is written.
+    InDoubt(Problem),
+    /// The job waits for [`RETRY_MS`], and then behind all that are due.
+    Retried(String),
+    Refused(String),
+}
+
 impl DueRecords<'_> {
     /// Writes records and finishes their jobs. Records that cannot be written are retried later.
     /// Jobs without a result keep the lease, so the next take returns them again.
@@ -49,26 +63,20 @@ impl DueRecords<'_> {
         let (blocked, ready): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.blocked_until_ms.is_some());
         let sequences = self.load(ready).await.into_iter().map(|sequence| self.write_sequence(sequence));
         let mut written = Vec::new();
-        let mut in_doubt = None;
+        let mut in_doubt = Vec::new();
         for (id, result) in join_all(sequences).await.into_iter().flatten() {
             match result {
-                Ok(()) => written.push(id),
-                // The target may already contain the record. Its job keeps the lease and is retried
-                // first, because the partition leader remembers only the latest keys.
-                Err(problem) if problem.code == ErrorCode::CommitUnknown => in_doubt = Some(problem),
-                Err(problem) => {
-                    let retry_in_ms = (!is_refused(&problem)).then_some(RETRY_MS);
-                    failed.entry((retry_in_ms, problem.to_string())).or_default().push(id);
-                }
+                WriteResult::Written => written.push(id),
+                WriteResult::InDoubt(problem) => in_doubt.push(problem),
+                WriteResult::Retried(error) => failed.entry((Some(RETRY_MS), error)).or_default().push(id),
+                WriteResult::Refused(error) => failed.entry((None, error)).or_default().push(id),
             }
         }
         if let Some(until_ms) = blocked.iter().filter_map(|job| job.blocked_until_ms).max() {
             let now_ms = self.service.partitions.services().wall_clock().now_for_timers().ms;
             let retry_in_ms = until_ms.saturating_sub(now_ms).clamp(0, RETRY_MS);
-            failed.insert(
-                (Some(retry_in_ms), BLOCKED.to_owned()),
-                blocked.iter().map(|job| job.id.clone()).collect(),
-            );
+            let ids = blocked.iter().map(|job| job.id.clone());
+            failed.entry((Some(retry_in_ms), BLOCKED.to_owned())).or_default().extend(ids);
         }
         let queue = self.queue;
         let lease = self.lease;
@@ -83,7 +91,19 @@ impl DueRecords<'_> {
                 FailJobs { queue: queue.clone(), lease, jobs: Some(ids), error, retry_in_ms, is_final };
             requests::call(self.service, queue, request).await?;
         }
-        in_doubt.map_or(Ok(()), Err)
+        if !in_doubt.is_empty() {
+            self.extend_lease().await?;
+        }
+        let is_stuck = in_doubt.len() == jobs.len();
+        in_doubt.pop().filter(|_| is_stuck).map_or(Ok(()), Err)
+    }
+
+    /// Keeps the jobs without a result. The end of the lease would count as a failed attempt.
+    pub(crate) async fn extend_lease(&self) -> Result<(), Problem> {
+        let others = OtherJobs::Extend(LEASE_MS);
+        let request =
+            AckJobs { queue: self.queue.clone(), lease: self.lease, jobs: Some(Vec::new()), others };
+        requests::call(self.service, self.queue, request).await.map(drop)
     }
 
     /// Reads all bodies first, so that small records do not overtake large ones. Returns the
@@ -105,14 +125,27 @@ impl DueRecords<'_> {
     }
 
     /// Writes one record after the other, up to the first that needs another attempt.
-    async fn write_sequence(&self, sequence: Vec<LoadedJob<'_>>) -> Vec<(JobId, Result<(), Problem>)> {
+    async fn write_sequence(&self, sequence: Vec<LoadedJob<'_>>) -> Vec<(JobId, WriteResult)> {
         let deadline = Instant::now() + SEQUENCE_TIME_MAX;
         let mut results = Vec::new();
-        for (job, body) in sequence {
-            let result = async { self.write(job, &body?).await }.await;
-            let is_retried = result.as_ref().is_err_and(|problem| !is_refused(problem));
+        let mut sequence = sequence.into_iter();
+        while let Some((job, body)) = sequence.next() {
+            let result = match async { self.write(job, &body?).await }.await {
+                Ok(()) => WriteResult::Written,
+                Err(problem) if is_refused(&problem) => WriteResult::Refused(problem.to_string()),
+                // An error says nothing about earlier writes, such as those of the previous owner.
+                Err(problem) if job.is_repeated || problem.code == ErrorCode::CommitUnknown => {
+                    WriteResult::InDoubt(problem)
+                }
+                Err(problem) => WriteResult::Retried(problem.to_string()),
+            };
+            let is_blocking = matches!(result, WriteResult::InDoubt(_) | WriteResult::Retried(_));
             results.push((job.id.clone(), result));
-            if is_retried || Instant::now() >= deadline {
+            if is_blocking {
+                let blocked =
+                    |(job, _): LoadedJob<'_>| (job.id.clone(), WriteResult::Retried(BLOCKED.to_owned()));
+                results.extend(sequence.by_ref().map(blocked));
+            } else if Instant::now() >= deadline {
                 break;
             }
         }

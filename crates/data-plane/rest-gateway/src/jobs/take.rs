@@ -111,6 +111,7 @@ mod tests {
             order_key: None,
             blocked_until_ms: None,
             partitions: None,
+            is_repeated: false,
         };
         assert_eq!([100, 200].map(|count| is_large(&vec![job.clone(); count])), [false, true]);
     }

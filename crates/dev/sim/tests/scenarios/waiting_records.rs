@@ -1,7 +1,10 @@
 //! Retention and compaction keep the records that share groups and delay topics still need.
 
 use access::quota::QuotaKey;
-use http_api::{AlterTopicRequest, broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
+use http_api::{
+    AlterTopicRequest, CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest,
+    topics::RestoreTopicRequest,
+};
 use metadata_client::api;
 use serde_json::{Value, json};
 use sim::{SimCluster, eventually, scenario, sleep_ms};
@@ -13,7 +16,7 @@ use crate::{
         BrokerFixture,
         groups::{post_to_group, set_group_config},
         kafka::produce_undecodable,
-        metadata::{PUSH_MS, add_partitions, create_topic},
+        metadata::{PUSH_MS, add_partitions, broker_ids, create_topic},
     },
 };
 
@@ -505,6 +508,50 @@ fn delayed_records_of_one_key_keep_their_order_while_the_target_refuses_them() {
         sleep_ms(ROUNDS_MS).await;
         eventually("all records are delivered", async || delivered().await.len() >= values.len()).await;
         assert_eq!(delivered().await, values);
+    });
+}
+
+// Behind a backlog, the leader would have forgotten its key by the next attempt.
+#[test]
+fn a_delayed_record_that_may_be_written_stays_first_and_stops_no_other_partition() {
+    scenario(async |cluster| {
+        let broker = BrokerFixture::start(cluster, &[]).await;
+        create(cluster, "orders", &[101]).await;
+        add_partitions(cluster, "orders", 2).await;
+        // The queues are created first, so broker 101 owns them.
+        assert_eq!(broker.put("/api/v1/queues/other", b"{}".to_vec()).await.status, 200);
+        cluster.start_brokers(&[102, 103], &[]).await;
+        let assignments = Some(vec![broker_ids(&[101, 102]), broker_ids(&[101, 103])]);
+        let due = CreateTopicRequest { topic_name: "due".to_owned(), assignments, ..Default::default() };
+        cluster.call(api::create_topic(&due)).await;
+        let queue = "/api/v1/queues/orders";
+        assert_eq!(broker.put(queue, br#"{"deliverTo": "due"}"#.to_vec()).await.status, 200);
+        let send = async |partition: i32| {
+            let records = json!({"records": [{"value": "v", "partition": partition}]});
+            assert_eq!(broker.post("/api/v1/topics/orders/records", &records).await.status, 200);
+        };
+        let delivered = async |partition: i32| {
+            let page =
+                broker.get(&format!("/api/v1/topics/due/partitions/{partition}/records?offset=0")).await;
+            page.json::<Value>().unwrap()["records"].as_array().map_or(0, Vec::len)
+        };
+        sleep_ms(ROUNDS_MS).await;
+        cluster.pause(102, 100_000).await;
+        send(0).await;
+        sleep_ms(30_000).await;
+        // This takes longer than a lease.
+        for sent in 1..=30 {
+            send(1).await;
+            sleep_ms(2_000).await;
+            assert_eq!(delivered(1).await, sent);
+            let job: Value = broker.get(&format!("{queue}/jobs/0-0")).await.json().unwrap();
+            assert_eq!((&job["state"], &job["attempt"]), (&json!("taken"), &json!(1)), "{job}");
+        }
+        eventually("the job has ended", async || {
+            broker.get(queue).await.json::<Value>().unwrap()["taken"] == 0
+        })
+        .await;
+        assert_eq!(delivered(0).await, 1);
     });
 }
 

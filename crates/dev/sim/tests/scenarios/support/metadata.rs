@@ -13,7 +13,7 @@ use uuid::Uuid;
 /// A change of the metadata reaches all brokers within this time.
 pub(crate) const PUSH_MS: u64 = 100;
 
-fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
+pub(crate) fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }
 
