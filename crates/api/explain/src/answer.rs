@@ -45,8 +45,11 @@ pub(crate) fn answer(cluster: &ClusterObservation<'_>, problems: &[Problem], nee
         );
     }
     let is_running = cluster.reports.values().any(Result::is_ok);
-    if !is_running && cluster.image.brokers.iter().all(|broker| broker.status == BrokerStatus::Offline) {
-        return unhealthy("No broker is running.", "Clients can neither read nor write.");
+    // A broker can run without a registration. If it has partitions, it may still serve them.
+    if (!is_running || cluster.image.topics.is_empty())
+        && cluster.image.brokers.iter().all(|broker| broker.status == BrokerStatus::Offline)
+    {
+        return unhealthy("No broker is ONLINE.", "Clients can neither read nor write.");
     }
     let is_silent = |it: &&Problem| it.kind == ProblemKind::BrokerUnreachable;
     let silent: Vec<&str> = problems.iter().filter(is_silent).map(|it| it.subject.as_str()).collect();

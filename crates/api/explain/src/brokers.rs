@@ -49,7 +49,11 @@ const CERTIFICATES_CHECK: &str = "certificates";
 
 pub(crate) fn problems(cluster: &ClusterObservation<'_>) -> Vec<Finding> {
     let brokers = &cluster.image.brokers;
-    if brokers.is_empty() && cluster.has_metadata() {
+    if brokers.is_empty() {
+        // Running brokers cannot register without a controller.
+        if !cluster.has_metadata() || controller(cluster.nodes).is_none() {
+            return Vec::new();
+        }
         let text = "no broker is registered, so the cluster cannot store records";
         let start = "dmq broker --id ID   # for each broker in services.json".to_owned();
         return vec![Problem::new(ProblemKind::BrokerOffline, "brokers", text).with_commands([start]).into()];
@@ -205,7 +209,9 @@ fn offline(broker: &BrokerInfo, now_ms: u64) -> Problem {
 /// Explains an OFFLINE broker that is running, for example with the data of another quorum.
 fn without_session(broker: &BrokerInfo, report: &BrokerReport) -> Problem {
     let failed = |name: &str| report.checks.iter().find(|check| check.name == name && check.has_problem());
-    let session: Vec<&str> = SESSION_CHECKS.into_iter().filter_map(failed).map(|it| &*it.detail).collect();
+    let mut session: Vec<&str> =
+        SESSION_CHECKS.into_iter().filter_map(failed).map(|it| &*it.detail).collect();
+    session.dedup();
     let reason = match (stalled_disk(report), failed(CONTROLLER_CHECK)) {
         (Some(stall), _) => format!(": {stall}"),
         (None, Some(check)) => format!(" and {}", check.detail),

@@ -128,10 +128,22 @@ pub fn separate_quorums(nodes: &[ObservedNode<'_>]) -> Option<Problem> {
     Some(problem.with_commands(["dmq raft status".to_owned()]))
 }
 
-/// Reports the running nodes that the controller does not list.
+/// Whether some nodes respond, and none of them knows a quorum.
+fn is_unformed(nodes: &[ObservedNode<'_>]) -> bool {
+    let statuses = || nodes.iter().filter_map(|node| node.response.ok());
+    statuses().next().is_some() && statuses().all(|it| it.members.is_empty() && it.problem.is_none())
+}
+
+/// Reports the nodes that the author of a diagnosis does not list as members.
 pub(crate) fn outsiders(nodes: &[ObservedNode<'_>]) -> Vec<Problem> {
     if let Some(problem) = separate_quorums(nodes) {
         return vec![problem];
+    }
+    if is_unformed(nodes) {
+        let absent = |it: &ObservedNode<'_>| {
+            impaired(it).or_else(|| Some(missing(it, it.response.err()?, None, "this machine")))
+        };
+        return nodes.iter().filter_map(absent).collect();
     }
     let problems = nodes.iter().filter_map(|it| without_vote(it, it.response.ok()?, controller(nodes)?));
     problems.filter(|it| it.severity == Severity::Error).collect()
@@ -177,6 +189,10 @@ fn no_controller(cluster: &ClusterObservation<'_>) -> Problem {
         format!(
             "there is no controller: {responses} of {voters} metadata nodes can vote, and {needed} {are} needed"
         )
+    } else if is_unformed(nodes) {
+        "there is no controller: the metadata nodes that respond have empty databases, and wait for the \
+         others; a new quorum needs all of three nodes, or four of five"
+            .to_owned()
     } else if responses < needed {
         let respond = if responses == 1 { "responds" } else { "respond" };
         let view = nodes.iter().any(is_silent).then(|| format!(" to {}", cluster.observer_name()));
@@ -245,7 +261,10 @@ fn lost_database(node: &ObservedNode<'_>, id: NodeId, is_quorum_lost: bool) -> P
             "; unless you have a newer copy, restart the node with an empty one, and replace it",
         )
     } else {
-        (format!("{name} has lost its database"), ", and does not vote until it is replaced")
+        (
+            format!("{name} has lost its database"),
+            ", and does not vote; unless it was only started with the wrong one, replace it",
+        )
     };
     let (remedy, command) = if is_quorum_lost {
         let remedy = "; no majority is intact, so unless you have newer copies, stop all nodes and recover";

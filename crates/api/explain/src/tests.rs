@@ -190,7 +190,7 @@ fn refused_writes_are_reported_below_their_cause() {
     assert_eq!(problems.iter().map(|it| it.caused_by).collect::<Vec<_>>(), [None, Some(0), Some(0)]);
     let refused = &problems[1];
     assert_eq!((refused.kind, refused.value, refused.limit), (ProblemKind::WritesRefused, Some(2), Some(3)));
-    let start = "dmq broker --id 103   # on its machine";
+    let start = "dmq broker --id 103   # on its machine, with its usual options; or start its service";
     assert_eq!(refused.next, [start, "dmq topic config orders -c min.insync.replicas=2"]);
     assert_eq!(problems[2].next, [start]);
 }
@@ -228,7 +228,7 @@ fn partitions_without_a_leader_name_the_brokers_that_they_wait_for() {
     );
     assert!(texts[1].starts_with("orders:2 has no leader: no replica is known to have all records"));
     let problems = cluster.problems();
-    assert_eq!(problems[0].next, ["dmq broker --id 102   # on its machine"]);
+    assert_eq!(problems[0].next, [start_broker(BrokerId(102))]);
     assert_eq!(problems[1].next, ["dmq topic elect --unclean orders:2   # accepts the loss"]);
 }
 
@@ -348,7 +348,7 @@ fn missing_metadata_nodes_are_distinguished_from_unreachable_ones() {
     let missing = &cluster.problems()[0];
     assert_eq!(missing.severity, Severity::Error);
     assert_eq!(missing.text, "metadata node 2 does not respond: refused");
-    assert_eq!(missing.next, ["dmq metadata-node --id 2   # on its machine"]);
+    assert_eq!(missing.next, [start_node(NodeId(2))]);
 }
 
 #[test]
@@ -448,7 +448,9 @@ fn node_with_a_lost_database_is_reported_once_with_its_command() {
     cluster.nodes[2].1 = Err("the login failed".to_owned());
     assert_eq!(
         cluster.texts(),
-        ["metadata node 3 has lost its database, and does not vote until it is replaced"]
+        [
+            "metadata node 3 has lost its database, and does not vote; unless it was only started with the wrong one, replace it"
+        ]
     );
     assert_eq!(cluster.problems()[0].next, ["dmq raft members replace 3"]);
 }
@@ -482,7 +484,23 @@ fn a_cluster_without_brokers_does_not_work() {
     for id in [101, 102, 103] {
         cluster.stop_broker(id);
     }
-    assert_eq!(cluster.answer().text, "No broker is running.");
+    assert_eq!(cluster.answer().text, "No broker is ONLINE.");
+    cluster.reports = TestCluster::healthy().reports;
+    assert_eq!(cluster.answer().text, "No broker is ONLINE.", "their processes are running");
+}
+
+#[test]
+fn a_first_start_names_the_missing_node() {
+    let mut cluster = TestCluster::healthy();
+    (cluster.brokers, cluster.topics, cluster.reports) = Default::default();
+    let empty = |id| (id, Ok(RaftStatus { members: Vec::new(), ..raft_status(id, false) }));
+    cluster.nodes = vec![empty(1)];
+    let mut diagnosis = cluster.diagnosis();
+    cluster.nodes.extend([empty(2), (3, Err("refused".to_owned()))]);
+    cluster.observe(|own_view| add_outsiders(&mut diagnosis, own_view.nodes));
+    let [missing, no_controller] = &diagnosis.problems[..] else { panic!("{:?}", diagnosis.problems) };
+    assert_eq!(missing.text, "metadata node 3 does not respond: refused");
+    assert!(no_controller.text.contains("needs all of three nodes"), "{}", no_controller.text);
 }
 
 #[test]

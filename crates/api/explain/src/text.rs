@@ -87,12 +87,12 @@ pub fn printable(name: &str) -> String {
 
 /// The command that starts a broker.
 pub fn start_broker(id: BrokerId) -> String {
-    format!("dmq broker --id {id}   # on its machine")
+    format!("dmq broker --id {id}   # on its machine, with its usual options; or start its service")
 }
 
 /// The command that starts a metadata node.
 pub fn start_node(id: NodeId) -> String {
-    format!("dmq metadata-node --id {id}   # on its machine")
+    format!("dmq metadata-node --id {id}   # on its machine, with its usual options; or start its service")
 }
 
 /// The command that shows all readiness checks of a process.

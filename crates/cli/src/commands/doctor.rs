@@ -63,7 +63,7 @@ pub(crate) async fn run(connection: &ConnectionArgs) -> Result<(), Failure> {
         if let Some(error) =
             node.response.err().filter(|_| diagnosis.problems.iter().all(|it| it.subject != name))
         {
-            let text = format!("{name} responds to the cluster, but not to this machine: {error}");
+            let text = format!("{name} does not respond to this machine: {error}");
             findings.push(Finding { severity: Some(Severity::Warning), text, next: Vec::new() });
         }
     }

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use common::{Endpoint, endpoint::is_loopback};
 use explain::{Answer, Diagnosis, Problem, Severity, text::shell_word};
 use http_api::{BrokerInfo, RaftStatus, diagnosis::ClusterTotals};
 use metadata_client::{HttpClient, HttpOptions, api};
@@ -83,10 +84,12 @@ pub(crate) async fn diagnose(connection: &ConnectionArgs) -> Result<(QuorumView,
         let error = nodes.0.iter().find_map(|node| node.error.as_deref()).unwrap_or("no response");
         let advice = if is_slow(&nodes) {
             "the nodes may be overloaded or behind a firewall; a higher --timeout waits longer"
-        } else if nodes.0.iter().flat_map(|it| &it.error).all(|it| is_connection_refused(it)) {
+        } else if !nodes.0.iter().flat_map(|it| &it.error).all(|it| is_connection_refused(it)) {
+            "check the addresses and the security options, or specify another cluster with --metadata"
+        } else if urls.iter().filter_map(|url| Endpoint::parse_url(url)).all(|it| is_loopback(it.host())) {
             "start a cluster with `dmq up`, or specify another one with --metadata"
         } else {
-            "check the addresses and the security options, or specify another cluster with --metadata"
+            "start the metadata nodes on their machines, or specify another cluster with --metadata"
         };
         let message = if nodes.0.iter().any(|node| node.is_waiting) {
             "no metadata node has opened its database; they continue when it is available".to_owned()
@@ -110,9 +113,16 @@ pub(crate) async fn diagnose(connection: &ConnectionArgs) -> Result<(QuorumView,
     Ok((nodes, diagnosis))
 }
 
-/// Adds the CA certificate to commands that call `curl`.
+/// Adds the CA certificate and the login to commands that call `curl`.
 fn encrypt_requests(commands: &mut [String], ca_file: &Path) {
-    let curl = format!("curl --cacert {} ", shell_word(&ca_file.display().to_string()));
+    let file = |path: &Path| shell_word(&path.display().to_string());
+    let [certificate, key] = ["client.crt", "client.key"].map(|name| ca_file.with_file_name(name));
+    let login = if certificate.exists() {
+        format!("--cert {} --key {}", file(&certificate), file(&key))
+    } else {
+        "-u USER".to_owned()
+    };
+    let curl = format!("curl --cacert {} {login} ", file(ca_file));
     for command in commands.iter_mut().filter(|command| command.starts_with("curl ")) {
         *command = command.replacen("curl ", &curl, 1).replacen("http://", "https://", 1);
     }
@@ -285,7 +295,8 @@ mod tests {
         encrypt_requests(&mut commands, Path::new("ca.crt"));
         assert_eq!(
             commands,
-            ["curl --cacert ca.crt -s 'https://node:9091/readyz?verbose'", "dmq up"].map(str::to_owned)
+            ["curl --cacert ca.crt -u USER -s 'https://node:9091/readyz?verbose'", "dmq up"]
+                .map(str::to_owned)
         );
     }
 }
