@@ -295,13 +295,13 @@ pub async fn read_quorum_id(
 
 /// Initializes the database for the first node of a new quorum, after the previous quorum lost most
 /// of its nodes. `known_term` is the highest term known from the previous quorum. `keys` is empty
-/// if none of its databases survived.
+/// if none of its databases survived. Returns the address of the database, without a password.
 pub async fn create_quorum(
     options: &Options,
     state: State,
     keys: KeyValueStore,
     known_term: u64,
-) -> Result<(), StartError> {
+) -> Result<String, StartError> {
     let config = NodeConfig::load(options)?;
     if config.cluster_id != *state.cluster_id() {
         return Err(StartError::Configuration(format!(
@@ -312,7 +312,9 @@ pub async fn create_quorum(
     }
     let url = config.founders.get(&config.node_id).cloned().unwrap_or_default();
     let database = config.database.expose().to_owned();
-    Ok(recovery::create(database, config.node_id, url, state, keys, known_term).await?)
+    let address = settings::services_json::redact_url(&database);
+    recovery::create(database, config.node_id, url, state, keys, known_term).await?;
+    Ok(address)
 }
 
 type OpenedStore = (Store, StoreWriter, OpenedDatabase);

@@ -67,8 +67,8 @@ impl RecoverArgs {
         if self.execution.is_dry_run() {
             return Ok(());
         }
-        plan.create_quorum(&node).await?;
-        say!("created the database of node {}; start this node now, and add the others to it", self.id);
+        let database = plan.create_quorum(&node).await?;
+        say!("created {database} for node {}; start this node with it now, and add the others", self.id);
         Ok(())
     }
 }

@@ -9,6 +9,7 @@ use std::{
 use http_api::storage::StoredLogList;
 use metadata_client::{HttpClient, HttpRequest, api};
 use serde_json::{Value, json};
+use settings::services_json::{AuthorizationMode, SecurityMode};
 use testkit::{Cluster, DEADLINE, Storage, cluster::node_name, eventually, wait_until};
 use tokio::process::{Child, Command};
 
@@ -142,6 +143,25 @@ fn start_node(services: &Path, id: &str) -> Child {
     let mut command = Command::new(dmq());
     command.args(["metadata-node", "--id", id, "--services"]).arg(services).kill_on_drop(true);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_that_requires_a_login_does_not_count_as_lost() {
+    let mut cluster = Cluster::launch(dmq(), Storage::Sqlite, |spec| {
+        (spec.nodes, spec.brokers) = (1, 1);
+        (spec.security, spec.authorization) = (SecurityMode::Required, AuthorizationMode::Enforce);
+    })
+    .await;
+    let shell = Shell::new(&mut cluster);
+    let ca = Path::new(&cluster.config().security.directory).join("ca.crt");
+    let mut own = SmallCluster { cluster, shell, recovered_node: None };
+    own.wait_for_output("cluster status", "(and 1 internal)").await;
+    own.cluster.kill(NODE).await;
+    replace_nodes(&own.cluster.local().services_file());
+    fs::copy(ca, own.shell.directory().join("ca.crt")).unwrap();
+    let (exit, output) = own.try_run("metadata recover --id 4 --allow-missing --security-directory .").await;
+    assert!(exit == 1 && output.contains("log in as a super user"), "{output}");
+    assert!(own.run("metadata recover --id 4").await.contains("recovered-4.db for node 4"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -59,8 +59,8 @@ pub struct RecoveryPlan {
 }
 
 impl RecoveryPlan {
-    /// Creates the database of the first node.
-    pub async fn create_quorum(self, node: &metadata_node::Options) -> Result<(), Failure> {
+    /// Creates the database of the first node. Returns its address, without a password.
+    pub async fn create_quorum(self, node: &metadata_node::Options) -> Result<String, Failure> {
         let created = metadata_node::create_quorum(node, self.state, self.keys, self.term).await;
         created.map_err(|error| database_failure(node.id, &error))
     }
@@ -78,7 +78,7 @@ impl RecoveryOptions {
         if let Some(state) = survivors.newest_state() {
             // This state can list brokers that are not in `services.json` and that hold a newer
             // copy.
-            survivors.ask_others(http, &state, self.notify).await;
+            survivors.ask_others(http, &state, self.notify).await?;
             survivors.copy_from_broker(http, self.notify).await;
         }
         survivors.copies.sort_by_key(|(_, state)| state.version());
@@ -97,7 +97,7 @@ impl RecoveryOptions {
             )),
             None => (self.notify)("the keys of `dmq kv` are not recovered: only a --database has them"),
         }
-        survivors.ask_others(http, &state, self.notify).await;
+        survivors.ask_others(http, &state, self.notify).await?;
         survivors.check_quorum(&origin, &state)?;
         // `services.json` may already have the addresses of the new nodes.
         check_stopped(http, &survivors.controllers.iter().cloned().collect_vec()).await?;
@@ -144,13 +144,15 @@ impl RecoveryOptions {
         // Restarted brokers know no node id. Assume a previous quorum of this size, counted from 1.
         let last_node = Some(NodeId(nodes.len() as u64));
         let mut survivors = Survivors { configured, last_node, ..Survivors::default() };
-        survivors.ask(http, config.brokers.into_iter().map(|broker| broker.url).collect(), self.notify).await;
+        survivors
+            .ask(http, config.brokers.into_iter().map(|broker| broker.url).collect(), self.notify)
+            .await?;
         for StoppedNode { id, database } in &self.databases {
             let stored = metadata_node::read_database(self.services.clone(), *id, database.clone()).await;
             let stored = stored.map_err(|error| database_failure(*id, &error))?;
             survivors.term = survivors.term.max(stored.term);
             survivors.last_node = survivors.last_node.max(stored.last_node).max(Some(*id));
-            survivors.ask_others(http, &stored.state, self.notify).await;
+            survivors.ask_others(http, &stored.state, self.notify).await?;
             let is_outdated = survivors.positions.iter().any(|(broker, position)| {
                 let claim =
                     PositionClaim { position: *position, was_refused: survivors.refused.contains(broker) };

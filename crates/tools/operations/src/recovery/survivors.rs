@@ -10,7 +10,7 @@ use cli_support::exit::{Exit, Failure};
 use common::{BrokerId, Endpoint, MetadataVersion, NodeId, QuorumId};
 use explain::text::count;
 use futures_util::future::join_all;
-use http_api::storage::StoredLogList;
+use http_api::{ErrorCode, storage::StoredLogList};
 use itertools::Itertools as _;
 use metadata_client::{HttpClient, api};
 use metadata_core::{BrokerLogs, MetadataPosition, Record, RecoveredMetadata, State, kv::KeyValueStore};
@@ -170,7 +170,12 @@ impl Survivors {
     }
 
     /// Requests the logs of the brokers at these URLs.
-    pub(super) async fn ask(&mut self, http: &HttpClient, urls: Vec<String>, notify: Notify) {
+    pub(super) async fn ask(
+        &mut self,
+        http: &HttpClient,
+        urls: Vec<String>,
+        notify: Notify,
+    ) -> Result<(), Failure> {
         let new: Vec<String> = urls.into_iter().filter(|url| self.asked.insert(url.clone())).collect();
         let requests = new.into_iter().map(|url| async move {
             let found = api::stored_logs().timeout(BROKER_TIMEOUT).send(http, &url).await;
@@ -179,16 +184,34 @@ impl Survivors {
         for (url, found) in join_all(requests).await {
             match found {
                 Ok(found) => self.add(url, found),
+                // This broker is not lost, so no older copy may take its place.
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        Some(ErrorCode::NotAuthenticated | ErrorCode::PermissionDenied)
+                    ) =>
+                {
+                    return Err(Failure::failed(format!(
+                        "the broker at {url} refuses the request: {error}\n     log in as a super user, for \
+                         example with --security-directory admin"
+                    )));
+                }
                 Err(error) => notify(&format!("no response from the broker at {url}: {error}")),
             }
         }
+        Ok(())
     }
 
     /// Requests the logs of brokers that are not in `services.json`.
-    pub(super) async fn ask_others(&mut self, http: &HttpClient, state: &State, notify: Notify) {
+    pub(super) async fn ask_others(
+        &mut self,
+        http: &HttpClient,
+        state: &State,
+        notify: Notify,
+    ) -> Result<(), Failure> {
         let others = state.brokers().filter(|broker| !self.brokers.contains_key(&broker.broker_id));
         let urls = others.map(common::Broker::url).collect();
-        self.ask(http, urls, notify).await;
+        self.ask(http, urls, notify).await
     }
 
     fn add(&mut self, url: String, found: StoredLogList) {
