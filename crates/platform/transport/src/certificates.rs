@@ -242,7 +242,9 @@ fn own_base_name(directory: &Path, name: Option<&NodeName>) -> String {
     let general = if name.is_some() { OWN_FILE } else { CLIENT_FILE };
     let candidates = || specific.as_deref().into_iter().chain([general, SECRET_FILE]);
     let store = || candidates().find(|base| STORE_EXTENSIONS.iter().any(|it| exists(base, it)));
-    candidates().find(|base| exists(base, "crt")).or_else(store).unwrap_or(general).to_owned()
+    // An error about a missing file names the one that `dmq cert` writes.
+    let usual = specific.as_deref().unwrap_or(general);
+    candidates().find(|base| exists(base, "crt")).or_else(store).unwrap_or(usual).to_owned()
 }
 
 impl Credentials {

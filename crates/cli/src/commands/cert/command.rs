@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use certificates::{DAY, REVOKED_CERTIFICATES};
+use certificates::{CA_CERTIFICATE, DAY, REVOKED_CERTIFICATES, USERS_CA_CERTIFICATE};
 use clap::{Args, Subcommand};
 use common::{CertificateHolder, CertificateName, ClusterId, PrincipalName};
 use operations::certificate_files::{IssueOptions, revoke_each};
@@ -105,7 +105,7 @@ pub(crate) struct RevokeCommand {
 
 impl RevokeCommand {
     fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
-        let ca = self.ca.map_or_else(|| security_directory(connection), Ok)?;
+        let ca = self.ca.map_or_else(|| existing_ca(connection), Ok)?;
         let (revoked, errors) = revoke_each(&ca, &self.certificates);
         if !revoked.is_empty() {
             connection.output.emit(&RevokedCertificates { revoked, file: ca.join(REVOKED_CERTIFICATES) })?;
@@ -144,7 +144,7 @@ pub(crate) struct UserCommand {
 impl UserCommand {
     fn run(self, connection: &ConnectionArgs) -> Result<(), Failure> {
         let name = PrincipalName::of_user(&self.name).map_err(Failure::usage)?;
-        let ca = self.ca.map_or_else(|| security_directory(connection), Ok)?;
+        let ca = self.ca.map_or_else(|| existing_ca(connection), Ok)?;
         let directory = self.out.unwrap_or_else(|| PathBuf::from(&self.name));
         let valid_for = Duration::from_secs(u64::from(self.days) * DAY.as_secs());
         IssueOptions { ca: &ca, directory: &directory, valid_for, notify }.issue_user(&name)?;
@@ -152,9 +152,16 @@ impl UserCommand {
     }
 }
 
-fn security_directory(connection: &ConnectionArgs) -> Result<PathBuf, Failure> {
+fn existing_ca(connection: &ConnectionArgs) -> Result<PathBuf, Failure> {
     let file = ServicesFile::find(connection.services.as_deref())?;
-    Ok(PathBuf::from(file.map_or_else(SecurityConfig::default, |file| file.security()).directory))
+    let directory =
+        PathBuf::from(file.map_or_else(SecurityConfig::default, |file| file.security()).directory);
+    // No cluster would accept the certificates of a CA that was created by mistake.
+    if ![CA_CERTIFICATE, USERS_CA_CERTIFICATE].iter().any(|file| directory.join(file).exists()) {
+        let directory = directory.display();
+        return Err(Failure::usage(format!("{directory} contains no CA; specify its directory with --ca")));
+    }
+    Ok(directory)
 }
 
 impl NodeCommand {

@@ -107,6 +107,8 @@ fn certificate_commands_keep_existing_authorities() {
     let read = |name: &str| std::fs::read_to_string(path(name)).unwrap();
     let (exit, _, error) = run("cert node broker-101 --host localhost --ca old");
     assert!(exit == 2 && error.contains("--cluster-id") && !path("old").exists(), "{exit}: {error}");
+    let (exit, _, error) = run("cert user alice");
+    assert!(exit == 2 && error.contains("--ca") && !path("data").exists(), "{exit}: {error}");
     let node = "cert node broker-101 --host localhost --cluster-id prod";
     let (exit, created, error) = run(&format!("{node} --ca old --out node"));
     assert!(exit == 0 && created.contains("dmq://prod/broker/101"), "{exit}: {created}{error}");
