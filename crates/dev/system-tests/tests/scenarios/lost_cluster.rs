@@ -32,15 +32,10 @@ fn commands_of(page: &'static str, heading: &str) -> Vec<&'static str> {
     blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).collect()
 }
 
-/// Runs a command of the page, which must succeed. Only the address and the path of the key differ.
+/// Runs a command of the page, which must succeed. Only the address differs.
 async fn type_command(shell: &Shell, command: &str, url: &str) -> CommandOutput {
     let words = command.strip_prefix("dmq ").unwrap().split_whitespace();
-    let args = words.map(|word| match word {
-        "s3://backups/prod" => url,
-        "/etc/dmq/backup.key" => KEY_FILE,
-        other => other,
-    });
-    let args: Vec<&str> = args.collect();
+    let args: Vec<&str> = words.map(|word| if word == "s3://backups/prod" { url } else { word }).collect();
     run(shell, &args).await
 }
 
