@@ -32,6 +32,7 @@ pub mod feature;
 mod follower;
 mod groups;
 mod mirror;
+mod missed_markers;
 mod offset_map;
 pub mod offsets;
 mod origin;

@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use crate::{
     definition::MirroredTopic,
+    missed_markers,
     origin::{OWN_RECORDS, has_own_records},
     store::MirrorStore,
 };
@@ -67,6 +68,7 @@ impl From<CallError> for CopyError {
 pub(crate) struct CopyClients {
     pub(crate) mirror: Arc<str>,
     pub(crate) source: Cluster,
+    pub(crate) target: Cluster,
     pub(crate) controllers: Controllers,
 }
 
@@ -116,7 +118,11 @@ pub(crate) async fn locate(
     Ok(Located { target, end, last_epoch: log.leader_epoch, position: start.max(end) })
 }
 
-async fn offset(source: &Cluster, partition: &TopicPartition, spec: OffsetSpec) -> Result<Offset, CopyError> {
+pub(crate) async fn offset(
+    source: &Cluster,
+    partition: &TopicPartition,
+    spec: OffsetSpec,
+) -> Result<Offset, CopyError> {
     let found = source.offsets([(partition.clone(), spec)]).await?;
     let offset = found.into_values().flatten().next();
     offset.ok_or_else(|| CopyError::Temporary("the source does not report its offsets".to_owned()))
@@ -183,7 +189,7 @@ pub(crate) struct Imported {
 impl PartitionImport {
     /// Requests a comparison of the keys. This precedes the import, so that a crash cannot lose it.
     async fn mark_unverified(&self, end: Offset) -> Result<(), CopyError> {
-        let CopyClients { mirror, source, controllers } = &self.clients;
+        let CopyClients { mirror, source, controllers, .. } = &self.clients;
         // With the end of the source, one write and one comparison cover the whole backlog.
         let latest = offset(source, &self.partition, OffsetSpec::Latest).await?;
         let mark = |state: &mut MirroredTopic| {
@@ -197,11 +203,23 @@ impl PartitionImport {
         marked.map(drop).map_err(|error| CopyError::Temporary(error.to_string()))
     }
 
+    async fn add_missed_markers(&self, records: Bytes) -> Result<Bytes, CopyError> {
+        let CopyClients { source, target, .. } = &self.clients;
+        let here = TopicPartition::new(self.topic.clone(), self.partition.partition);
+        let mut removed = Vec::new();
+        for open in target.open_transactions([here]).await? {
+            if !missed_markers::has_records(source, &self.partition, &open, self.end).await? {
+                removed.push(open);
+            }
+        }
+        if removed.is_empty() { Ok(records) } else { missed_markers::abort(removed, self.end, &records) }
+    }
+
     /// Sends the request.
     pub(crate) async fn run(mut self) -> Result<Imported, CopyError> {
         let mut records = Bytes::new();
         let mut expected = self.end;
-        if let Some(batches) = self.batches.take() {
+        if let Some(mut batches) = self.batches.take() {
             if self.last_epoch.is_some_and(|last| batches.first_epoch > last) {
                 check_epoch(&self.clients.source, &self.partition, self.last_epoch, self.end).await?;
             }
@@ -212,6 +230,7 @@ impl PartitionImport {
             // The first response cannot lack the tombstone of an earlier record.
             if self.end > Offset(0) && Batch::has_gaps(self.end, &batches.records) {
                 self.mark_unverified(batches.end).await?;
+                batches.records = self.add_missed_markers(batches.records).await?;
             }
             (records, expected) = (batches.records, batches.end);
         }

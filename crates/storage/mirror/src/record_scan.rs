@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::MirrorError;
 
 /// How long to wait for the next records.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the first offset or the last stable offset of a partition.
 pub async fn offset(

@@ -153,6 +153,7 @@ async fn copy(features: Features<'_>, mirror: &Mirror) {
     let clients = CopyClients {
         mirror: mirror.name.as_str().into(),
         source: mirror.source.cluster.clone(),
+        target: mirror.target.cluster.clone(),
         controllers: mirror.controllers.clone(),
     };
     let mut copier = Copier::new(clients, mirror.definition.bytes_per_second);

@@ -249,6 +249,52 @@ async fn wait_for_copy(old_shell: &Shell, new_shell: &Shell, topic: &str) {
     .await;
 }
 
+async fn stop_mirror(cluster: &Cluster, shell: &Shell) -> Mirror {
+    run(shell, &["mirror", "stop", "old"]).await;
+    let controllers = Controllers { metadata: cluster.client().clone(), http: HttpClient::default() };
+    let mirror = Box::pin(Mirror::open("old", controllers)).await.unwrap();
+    wait_until("no broker copies", DEADLINE, async || mirror.store.runner("old").await.unwrap().is_none())
+        .await;
+    mirror
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missed_marker_does_not_commit_aborted_records() {
+    let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
+    let mut old = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let mut new = Cluster::start(dmq(), Storage::Sqlite, small).await;
+    let (old_shell, new_shell) = (Shell::new(&mut old), Shell::new(&mut new));
+    run(&old_shell, &["topic", "create", EVENTS, "-p", "1"]).await;
+    let options = TransactionOptions::new("writer");
+    let producer = TransactionalProducer::init(client(&old), ProducerOptions::default(), options);
+    let mut producer = producer.await.unwrap();
+    let send = async |producer: &mut TransactionalProducer, value: &str| {
+        producer.begin().await.unwrap();
+        let record =
+            NewRecord { timestamp_ms: 1_000, key: None, value: Some(value.as_bytes()), headers: &[] };
+        producer.send(EVENTS, Some(PartitionId(0)), &record).await.unwrap().acked().await.unwrap();
+    };
+    send(&mut producer, "aborted").await;
+    let from = addresses(&old);
+    run(&new_shell, &["mirror", "start", "old", "--from", &from, "-c", "retention.ms=-1"]).await;
+    let partition = TopicPartition::new(EVENTS, PartitionId(0));
+    wait_until("the copy has the open transaction", DEADLINE, async || {
+        client(&new).open_transactions([partition.clone()]).await.is_ok_and(|open| !open.is_empty())
+    })
+    .await;
+    stop_mirror(&new, &new_shell).await;
+    producer.abort().await.unwrap();
+    send(&mut producer, "committed").await;
+    producer.commit().await.unwrap();
+    client(&old).delete_records(&partition, Offset(2)).await.unwrap();
+    run(&new_shell, &["mirror", "start", "old"]).await;
+    let copied = eventually("the copy has the second transaction", DEADLINE, async || {
+        let copied = new_shell.run(&["consume", EVENTS, "--read-committed"]).await.stdout;
+        if copied.contains("committed") { Ok(copied) } else { Err(copied) }
+    });
+    assert_eq!(copied.await, "committed\n");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_late_mirror_reports_deleted_records_and_stops_compacted_topics() {
     let small = |spec: &mut local_cluster::ClusterSpec| (spec.nodes, spec.brokers) = (1, 1);
@@ -269,11 +315,7 @@ async fn a_late_mirror_reports_deleted_records_and_stops_compacted_topics() {
         wait_for_copy(&old_shell, &new_shell, name).await;
     }
     let copied = records(&new_shell, "state").await;
-    run(&new_shell, &["mirror", "stop", "old"]).await;
-    let controllers = Controllers { metadata: new.client().clone(), http: HttpClient::default() };
-    let mirror = Box::pin(Mirror::open("old", controllers)).await.unwrap();
-    wait_until("no broker copies", DEADLINE, async || mirror.store.runner("old").await.unwrap().is_none())
-        .await;
+    let mirror = stop_mirror(&new, &new_shell).await;
 
     // Two days pass, and `delete.retention.ms` is one day. The source deletes uncopied records.
     for name in ["orders", "state"] {
