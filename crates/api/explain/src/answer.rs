@@ -5,6 +5,7 @@ use http_api::ClusterImage;
 
 use crate::{
     Answer, ClusterObservation, Problem, ProblemKind, Severity,
+    brokers::UNSURE_CHECK,
     quorum::controller,
     text::{NAMES_MAX, count, duration, names},
     writes,
@@ -76,7 +77,9 @@ fn headline(cluster: &ClusterObservation<'_>, problems: &[Problem], silent: &[&s
         return "Some partitions have no leader, although OFFLINE brokers have just served writes."
             .to_owned();
     }
-    if has(ProblemKind::NoLeader) {
+    // An unsure leader serves neither reads nor writes.
+    let mut checks = cluster.reporting().flat_map(|(_, report)| &report.checks);
+    if has(ProblemKind::NoLeader) || checks.any(|it| it.name == UNSURE_CHECK && it.has_problem()) {
         return "Some partitions are not available.".to_owned();
     }
     if has(ProblemKind::WritesBlocked) {

@@ -30,7 +30,7 @@ const CLEANUP_CHECK: &str = "cleanup";
 const TIER_CHECK: &str = "tier";
 
 /// The check that reports leaders that wait for another replica after a crash.
-const UNSURE_CHECK: &str = "unsure";
+pub(crate) const UNSURE_CHECK: &str = "unsure";
 
 /// Name of the check that fails while a broker has no controller.
 const CONTROLLER_CHECK: &str = "controller";
@@ -201,7 +201,7 @@ fn offline(broker: &BrokerInfo, now_ms: u64) -> Problem {
     let replace = if broker.replica_partitions == 0 {
         format!("dmq broker remove {id}   # if it will not return")
     } else {
-        format!("dmq broker drain {id}   # if it will not return")
+        format!("dmq broker drain {id}   # if it will not return; this needs a broker without its partitions")
     };
     Problem::new(ProblemKind::BrokerOffline, name, text).with_commands([start_broker(id), replace])
 }

@@ -260,7 +260,7 @@ fn brokers_are_offline_or_draining() {
     let commands = &cluster.problems()[0].next;
     assert_eq!(commands[1], "dmq broker remove 102   # if it will not return");
     cluster.brokers[1]["replicaPartitions"] = 7.into();
-    assert_eq!(cluster.problems()[0].next[1], "dmq broker drain 102   # if it will not return");
+    assert!(cluster.problems()[0].next[1].starts_with("dmq broker drain 102   # if it will not return"));
 }
 
 #[test]
@@ -487,6 +487,14 @@ fn a_cluster_without_brokers_does_not_work() {
     assert_eq!(cluster.answer().text, "No broker is ONLINE.");
     cluster.reports = TestCluster::healthy().reports;
     assert_eq!(cluster.answer().text, "No broker is ONLINE.", "their processes are running");
+}
+
+#[test]
+fn partitions_with_an_unsure_leader_are_not_available() {
+    let mut cluster = TestCluster::healthy();
+    let check = Check { name: "unsure".to_owned(), ok: true, detail: String::new(), degraded: true };
+    cluster.report(101).checks = vec![check];
+    assert_eq!(cluster.answer().text, "Some partitions are not available.");
 }
 
 #[test]

@@ -127,7 +127,10 @@ fn recent_starts(api: &Api) -> Vec<Start> {
         let recent =
             changes.latest().take_while(|(time_ms, _)| now_ms.saturating_sub(*time_ms) <= FLAPPING_PERIOD_MS);
         let starts = recent.filter_map(|(time_ms, event)| match event {
-            Event::BrokerRegistered { broker } if seen.insert(broker.incarnation_id) => {
+            // An expected broker has no incarnation until it starts.
+            Event::BrokerRegistered { broker }
+                if !broker.incarnation_id.0.is_nil() && seen.insert(broker.incarnation_id) =>
+            {
                 Some(start(Component::Broker(broker.broker_id), time_ms))
             }
             // A demotion can change while it lasts, and counts once.
