@@ -62,16 +62,14 @@ fn change_replicas(
     reassignment: Option<Box<Reassignment>>,
 ) -> Result<Option<Partition>, TooFewCopies> {
     let isr: Vec<_> = replicas.iter().copied().filter(|id| partition.isr.contains(id)).collect();
-    // Without an ISR, only the eligible replicas have all acknowledged records.
-    let (copies, copies_min) = match partition.isr.as_slice() {
-        [] => (partition.eligible_leader_replicas.as_slice(), 1),
-        isr => (isr, partition.min_isr(rules.min_insync)),
-    };
-    if let Some(&removed) = copies.iter().find(|id| !replicas.contains(id))
-        && copies.iter().filter(|id| replicas.contains(id)).count() < copies_min
-    {
-        let min_isr = partition.min_isr(rules.min_insync);
-        return Err(TooFewCopies { removed, remaining: isr.len(), min_isr });
+    let min_isr = partition.min_isr(rules.min_insync);
+    // Eligible replicas cannot take the place of an in-sync one, because they may be down.
+    for copies in [partition.isr.clone(), complete_copies(partition).collect()] {
+        if let Some(&removed) = copies.iter().find(|id| !replicas.contains(id))
+            && copies.iter().filter(|id| replicas.contains(id)).count() < min_isr
+        {
+            return Err(TooFewCopies { removed, remaining: isr.len(), min_isr });
+        }
     }
     let mut after = Partition { replicas, reassignment, ..partition.clone() };
     after.eligible_leader_replicas = eligible_replicas(&after, rules, &isr);
@@ -91,13 +89,20 @@ pub(crate) fn complete(partition: &mut Partition, rules: ElectionRules) {
     }
     let mut settled =
         Partition { replicas: reassignment.target.clone(), reassignment: None, ..partition.clone() };
-    if isr.len() < settled.min_isr(rules.min_insync) && isr.len() < partition.isr.len() {
+    if isr.len() < settled.min_isr(rules.min_insync)
+        && complete_copies(partition).any(|id| !settled.replicas.contains(&id))
+    {
         return;
     }
     settled.eligible_leader_replicas = eligible_replicas(&settled, rules, &isr);
     settled.isr = isr;
     select_leader_from_isr(&mut settled);
     *partition = settled;
+}
+
+/// Returns the replicas that have all acknowledged records.
+fn complete_copies(partition: &Partition) -> impl Iterator<Item = BrokerId> {
+    partition.isr.iter().chain(&partition.eligible_leader_replicas).copied()
 }
 
 /// Selects a new leader if the current one is no longer in the ISR. While a partition has a leader,
