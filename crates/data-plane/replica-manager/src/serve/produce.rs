@@ -92,9 +92,11 @@ impl Partition {
         let producer = producer_of(batch).filter(|_| is_client);
         let running = state.running_for(|| producer)?;
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
-        if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request())
-            && running.serving_leader(&self.services.session, now).is_ok()
-        {
+        if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request()) {
+            // This replica may serve the next batch. If that is out of order, librdkafka raises its
+            // epoch, and writes the batches with an unknown outcome again.
+            let serves = running.serving_leader(&self.services.session, now).map(drop);
+            serves.inspect_err(|_| running.log.note_refused(producer))?;
             let Running { log, producers, .. } = &mut *running;
             let client = current_client();
             // With a guard, the coordinator has confirmed that the id belongs to this client.
@@ -252,6 +254,24 @@ mod tests {
         assert_eq!(crate::testing::missing_range(&partition), None);
         let refused = ProducerError::EarlierBatchRefused { id: ProducerId(8), sequence: 1, expected: 0 };
         assert_eq!(send(1), PartitionError::Refused(refused.into()));
+    }
+
+    #[test]
+    fn a_batch_does_not_overtake_one_that_arrived_before_the_election() {
+        let partition = leader_with(&SimDisk::new(), &[], &[1]);
+        let replicas = [common::BrokerId(2), crate::testing::ME];
+        let follower = crate::testing::partition(&SimDisk::new(), &[].into(), &[], &replicas, &replicas);
+        let swap_roles = || {
+            let (mut one, mut other) = (partition.lock(), follower.lock());
+            std::mem::swap(&mut one.running().unwrap().replica, &mut other.running().unwrap().replica);
+        };
+        let send = |sequence| partition.produce(batch(sequence, 0), Acks::All).err();
+        assert_eq!(send(0), None);
+        swap_roles();
+        assert_eq!(send(1), Some(PartitionError::NotLeader));
+        swap_roles();
+        let refused = ProducerError::EarlierBatchRefused { id: ProducerId(7), sequence: 2, expected: 1 };
+        assert_eq!([2, 1, 2].map(send), [Some(PartitionError::Refused(refused.into())), None, None]);
     }
 
     #[tokio::test]
