@@ -28,6 +28,7 @@ mod encryption;
 mod error;
 pub mod expire;
 pub mod feature;
+pub mod gaps;
 #[cfg(test)]
 mod golden;
 pub mod group_offsets;

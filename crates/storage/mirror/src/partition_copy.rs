@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use backup::{
     Controllers,
+    gaps::abort_transactions,
     import::{ImportBatches, ImportTarget},
 };
 use bytes::Bytes;
@@ -212,7 +213,11 @@ impl PartitionImport {
                 removed.push(open);
             }
         }
-        if removed.is_empty() { Ok(records) } else { missed_markers::abort(removed, self.end, &records) }
+        if removed.is_empty() {
+            return Ok(records);
+        }
+        abort_transactions(removed, self.end, &records)
+            .map_err(|reason| CopyError::Permanent(diverged(&reason)))
     }
 
     /// Sends the request.

@@ -8,6 +8,7 @@ use http_api::{
     backups::{ImportQuery, ImportResponse},
     topics::RaiseLeaderEpochsRequest,
 };
+use kafka_client::{Cluster, TopicPartition};
 use metadata_client::{CallError, api};
 use object_storage::ObjectStorage;
 use settings::{Configs, topic_config::READ_ONLY};
@@ -22,6 +23,7 @@ use crate::{
     BackupError,
     controllers::Controllers,
     copy::name_of,
+    gaps::abort_transactions,
     import::{ImportBatches, ImportTarget},
     is_internal_topic,
     manifest::{ObjectRef, PartitionBackup},
@@ -41,7 +43,7 @@ pub(super) async fn import(
     features: &[Box<dyn StateImport>],
     topic: &PlannedTopic,
 ) -> Result<(), BackupError> {
-    let Restore { controllers, storage, .. } = restore;
+    let Restore { cluster, controllers, storage, .. } = restore;
     // Clients ignore a leader whose epoch is lower than one they have already seen.
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.objects);
     let leader_epoch =
@@ -56,7 +58,7 @@ pub(super) async fn import(
         stream::iter(topic.partitions.iter().filter(|_| !topic.is_complete)).map(async |partition| {
             let target = ImportTarget::new(controllers, &topic.name, partition.partition);
             let appended = appended.get(&partition.partition);
-            PartitionImport { storage, topic: &topic.name, partition, target, appended }.run().await
+            PartitionImport { cluster, storage, topic: &topic.name, partition, target, appended }.run().await
         });
     imports.buffer_unordered(CONCURRENT_IMPORTS).try_collect::<Vec<()>>().await?;
     if let Some(value) = topic.configs.get(PROTECTION) {
@@ -128,6 +130,7 @@ pub(super) async fn create(
 
 /// The import of one partition during a restore.
 struct PartitionImport<'a> {
+    cluster: &'a Cluster,
     storage: &'a ObjectStorage,
     /// The new name of the topic.
     topic: &'a str,
@@ -183,10 +186,18 @@ impl PartitionImport<'_> {
         let partition = self.partition;
         let mut reader = BatchReader::new(storage, &partition.objects, end);
         let mut next = reader.next().await?;
-        while let Some(request) = next {
+        while let Some(mut request) = next {
             if request.end <= end {
                 next = reader.next().await?;
                 continue;
+            }
+            if partition.missing.iter().any(|gap| (end..request.end).contains(&gap.start)) {
+                let here = TopicPartition::new(self.topic, partition.partition);
+                let open = self.cluster.open_transactions([here]).await?;
+                request.records = abort_transactions(open, end, &request.records).map_err(|reason| {
+                    let name = name_of(self.topic, partition.partition);
+                    BackupError::Request(format!("{name}: {reason}; restore a complete backup"))
+                })?;
             }
             let query = ImportQuery { end, ..ImportQuery::default() };
             let (sent, read) = join(self.target.send(&query, &request.records), reader.next()).await;
