@@ -83,6 +83,11 @@ impl Topics {
         self.deleted.keys().any(|id| !later.deleted.contains_key(id))
     }
 
+    /// Returns the deleted topics that exist in `later`.
+    pub(crate) fn restored_in(&self, later: &Self) -> impl Iterator<Item = TopicId> {
+        self.deleted.keys().copied().filter(|id| later.by_id.get(id).is_some())
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.by_name.is_empty() && self.restorable.is_empty()
     }

@@ -151,6 +151,8 @@ impl Coordinator {
         let mut decision = Decision::default();
         let before = std::mem::replace(&mut self.topics, topics);
         self.topics_version += 1;
+        self.restored.extend(before.restored_in(&self.topics).map(|id| (id, now.unix_ms)));
+        self.restored.retain(|id, _| self.topics.name_of(*id).is_some());
         self.offsets.retain_committed(&mut decision, &self.topics);
         for group_id in self.offsets.delete_topics(&mut decision, &before, &self.topics) {
             self.remove_if_unused(&group_id);

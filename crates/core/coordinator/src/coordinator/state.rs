@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::{
-    Now, Token,
+    Now, Token, TopicId,
     pool::{Pool, Requester},
 };
 
@@ -33,6 +33,8 @@ pub struct Coordinator {
     departures: Departures,
     /// The last group that was searched for expired offsets, while a search is in progress.
     pub(super) last_searched: Option<GroupId>,
+    /// When topics were restored, in ms since 1970. Members need time to subscribe to them again.
+    pub(super) restored: BTreeMap<TopicId, i64>,
 }
 
 impl Coordinator {
@@ -49,6 +51,7 @@ impl Coordinator {
             timers: Timers::default(),
             departures: Departures::default(),
             last_searched: None,
+            restored: BTreeMap::new(),
         }
     }
 

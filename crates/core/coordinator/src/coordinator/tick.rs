@@ -5,7 +5,7 @@ use std::ops::Bound;
 use common::{DepartureReason, Now};
 
 use super::Coordinator;
-use crate::{Decision, GroupId, group::Group, timers::Timer};
+use crate::{Decision, GroupId, group::Group, offsets::RetentionStart, timers::Timer};
 
 /// Limits for one tick: the search for expired offsets continues in the next tick once it has
 /// written this many records or examined this many offsets.
@@ -109,8 +109,12 @@ impl Coordinator {
     fn expire_group_offsets(&mut self, decision: &mut Decision, group_id: &GroupId, now: Now) {
         let Some(group) = self.groups.get(group_id) else { return };
         let retention_ms = self.config.offsets_retention_ms;
-        self.offsets
-            .expire(decision, group_id, now.unix_ms, retention_ms, |topic| group.retention_start(topic));
+        // A deletion ends the subscriptions to a topic, but its restore must find the offsets.
+        let start = |topic: &str| match self.topics.owner_of_offsets(topic) {
+            Some(id) if self.topics.name_of(id).is_none() => RetentionStart::Never,
+            id => group.retention_start(topic).not_before(id.and_then(|id| self.restored.get(&id).copied())),
+        };
+        self.offsets.expire(decision, group_id, now.unix_ms, retention_ms, start);
         if group.is_abandoned(&self.topics) && !self.offsets.has_group(group_id) {
             self.remove_group(decision, group_id, now);
         }

@@ -26,6 +26,15 @@ impl RetentionStart {
             None => Self::Commit,
         }
     }
+
+    /// Delays the start until a time in ms since 1970.
+    pub(crate) fn not_before(self, unix_ms: Option<i64>) -> Self {
+        match (self, unix_ms) {
+            (Self::Commit, Some(unix_ms)) => Self::EmptySince(unix_ms),
+            (Self::EmptySince(own), Some(unix_ms)) => Self::EmptySince(own.max(unix_ms)),
+            (start, _) => start,
+        }
+    }
 }
 
 impl Offsets {

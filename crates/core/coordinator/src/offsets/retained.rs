@@ -161,11 +161,8 @@ mod tests {
     use super::*;
     use crate::{Coordinator, CoordinatorConfig, TopicInfo};
 
-    #[test]
-    fn a_superseded_offset_is_retained_once_after_a_crash() {
-        let [old, new] = [1, 2].map(|id| TopicId(Uuid::from_u128(id)));
-        let orders = TopicName::new("orders").unwrap();
-        let commit = |topic: &TopicName, id, offset| Record::OffsetCommit {
+    fn commit(topic: &TopicName, id: TopicId, offset: i64) -> Record {
+        Record::OffsetCommit {
             group_id: "billing".into(),
             topic: topic.clone(),
             partition: 0,
@@ -179,7 +176,34 @@ mod tests {
                 topic_id: Some(id),
                 owner: Default::default(),
             }),
+        }
+    }
+
+    #[test]
+    fn the_retention_of_an_offset_begins_again_when_its_topic_is_restored() {
+        let (id, topic) = (TopicId(Uuid::nil()), TopicName::new("orders").unwrap());
+        let config = CoordinatorConfig::default();
+        let retention_ms = config.offsets_retention_ms;
+        let at = |halves: i64| {
+            let ms = halves * retention_ms / 2;
+            Now { monotonic_ms: ms, unix_ms: ms, is_confirmed: true }
         };
+        let mut coordinator = Coordinator::new(config);
+        coordinator.replay(commit(&topic, id, 7));
+        let mut deleted = Topics::default();
+        deleted.insert_restorable(topic.clone(), id);
+        coordinator.activate(Arc::new(deleted), at(0));
+        assert_eq!(coordinator.tick(at(4)).records, []);
+        coordinator
+            .set_topics(Arc::new(Topics::from_iter([(topic, TopicInfo { id, partitions: 1 })])), at(4));
+        assert_eq!(coordinator.tick(at(5)).records, []);
+        assert_ne!(coordinator.tick(at(6)).records, []);
+    }
+
+    #[test]
+    fn a_superseded_offset_is_retained_once_after_a_crash() {
+        let [old, new] = [1, 2].map(|id| TopicId(Uuid::from_u128(id)));
+        let orders = TopicName::new("orders").unwrap();
         let load = |later: Vec<Record>| {
             let mut coordinator = Coordinator::new(CoordinatorConfig::default());
             coordinator.replay_transactional(ProducerId(1), commit(&orders, old, 7));
