@@ -4,21 +4,33 @@
 use bytes::Bytes;
 use common::Offset;
 use kafka_client::OpenTransaction;
-use record_batch::{Batch, BatchBuilder, ControlRecord, ProducerId, ProducerStamp, TransactionResult};
+use record_batch::{
+    Batch, BatchBuilder, BatchHeader, ControlRecord, ProducerId, ProducerStamp, TransactionResult,
+};
 
-/// Adds abort markers for the `open` transactions to batches that follow `end`. They go into the
-/// first gap, or replace a marker that compaction has emptied.
+/// Aborts the `open` transactions in batches that follow `end`, unless they continue before the
+/// first gap. Each marker goes into a gap, or replaces the next marker of its producer.
 ///
 /// # Errors
-/// Fails if the gap has fewer offsets than there are transactions.
+/// Fails if the gaps have too few offsets.
 pub fn abort_transactions(
     mut open: Vec<OpenTransaction>,
     end: Offset,
     records: &[u8],
 ) -> Result<Bytes, String> {
+    let unknown = || format!("the results of the transactions before offset {end} are not known");
+    let batches = || Batch::all(records).flatten();
+    let continues = |open: &OpenTransaction, header: &BatchHeader| {
+        header.producer_id == open.producer_id && (header.record_count > 0 || header.attributes.is_control())
+    };
+    // Those whose records come first need a gap most, and those with a marker need none.
+    open.sort_by_cached_key(|open| {
+        let next = batches().map(|batch| *batch.header()).find(|header| continues(open, header));
+        next.map_or((false, Offset(i64::MAX)), |it| (it.attributes.is_control(), it.base_offset))
+    });
     let mut result = Vec::with_capacity(records.len());
-    let mut next = end;
-    for batch in Batch::all(records).flatten() {
+    let (mut next, mut has_gap) = (end, false);
+    for batch in batches() {
         let header = batch.header();
         let marker = |open: &OpenTransaction, at: Offset| {
             let id = ProducerId(open.producer_id);
@@ -28,24 +40,21 @@ pub fn abort_transactions(
             let builder = BatchBuilder::end_transaction(producer, control, open.last_timestamp_ms);
             builder.leader_epoch(header.leader_epoch).build(at).map_err(|it| it.to_string())
         };
-        if header.base_offset > next {
-            if next + open.len() as i64 > header.base_offset {
-                return Err(format!("the results of the transactions before offset {end} are not known"));
-            }
-            for (index, transaction) in (0..).zip(open.drain(..)) {
-                result.extend(marker(&transaction, next + index)?);
-            }
+        has_gap |= header.base_offset > next;
+        for at in (next.0..header.base_offset.0).take(open.len()) {
+            result.extend(marker(&open.remove(0), Offset(at))?);
         }
-        // Without a gap, the real marker or a record that keeps it needs no replacement.
-        let is_empty = header.record_count == 0;
-        let decides = !is_empty || header.attributes.is_control();
-        match open.extract_if(.., |it| decides && it.producer_id == header.producer_id).next() {
-            Some(transaction) if is_empty => result.extend(marker(&transaction, header.base_offset)?),
+        match open.extract_if(.., |it| continues(it, header)).next() {
+            // Compaction can leave a marker without its result.
+            Some(open) if header.attributes.is_control() && (has_gap || header.record_count == 0) => {
+                result.extend(marker(&open, header.base_offset)?);
+            }
+            Some(_) if has_gap => return Err(unknown()),
             _ => result.extend_from_slice(batch.bytes()),
         }
         next = header.next_offset();
     }
-    Ok(result.into())
+    if has_gap && !open.is_empty() { Err(unknown()) } else { Ok(result.into()) }
 }
 
 #[cfg(test)]
@@ -79,9 +88,11 @@ mod tests {
 
     #[test]
     fn a_transaction_is_aborted_where_its_marker_can_have_been() {
-        assert_eq!(added(&[1, 2], &[commit(1, 12)]), Some(vec![(10, 1), (11, 2)]));
+        assert_eq!(added(&[1, 2], &[commit(1, 12)]), Some(vec![(10, 2), (11, 1)]));
         assert_eq!(added(&[1, 2], &[commit(1, 10), commit(2, 12), commit(2, 20)]), Some(vec![(11, 2)]));
-        assert_eq!(added(&[1, 2], &[commit(1, 11)]), None, "only one of the markers is missing");
+        assert_eq!(added(&[1, 2], &[commit(1, 11)]), Some(vec![(10, 2), (11, 1)]));
+        assert_eq!(added(&[1, 2], &[commit(3, 11), commit(3, 13)]), Some(vec![(10, 1), (12, 2)]));
+        assert_eq!(added(&[1, 2], &[commit(3, 11)]), None, "either marker can be the missing one");
         let marker = commit(1, 10);
         let emptied = encode_without_records(Batch::split_first(&marker).unwrap().0.header()).unwrap();
         assert_eq!(added(&[1], &[emptied]), Some(vec![(10, 1)]));
