@@ -2,10 +2,10 @@
 //!
 //! Each mirror has its own thread, so that it does not delay client requests.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use feature_state::MIRROR_FEATURES;
-use metadata_client::{HttpClient, HttpOptions, MetadataClient, MetadataClientOptions};
+use metadata_client::{HttpClient, MetadataClient, MetadataClientOptions};
 use mirror::{
     Controllers,
     runner::{run, waiting_mirrors},
@@ -24,7 +24,7 @@ struct MirrorHost {
     /// The name of this broker, for `dmq mirror status`.
     owner: String,
     nodes: Vec<String>,
-    http: HttpOptions,
+    http: HttpClient,
     store: MirrorStore,
     tasks: Tasks,
     running: BTreeMap<String, TaskHandle>,
@@ -33,12 +33,11 @@ struct MirrorHost {
 /// Starts the task that looks for mirrors to run.
 pub(crate) fn start(settings: &Settings, tasks: &Tasks, http: HttpClient) {
     let nodes = settings.metadata_nodes.clone();
-    let options = http.options().clone();
-    let metadata = MetadataClient::new(http, nodes.clone(), MetadataClientOptions::default());
+    let metadata = MetadataClient::new(http.clone(), nodes.clone(), MetadataClientOptions::default());
     let host = MirrorHost {
         owner: format!("broker {}", settings.broker_id),
         nodes,
-        http: options,
+        http,
         store: MirrorStore::new(metadata),
         tasks: tasks.clone(),
         running: BTreeMap::new(),
@@ -68,12 +67,12 @@ impl MirrorHost {
     fn start(&mut self, name: String) {
         let owner = self.owner.clone();
         let nodes = self.nodes.clone();
-        let http = self.http.clone();
+        let (options, routes) = (self.http.options().clone(), Arc::clone(self.http.routes()));
         let mirror = name.clone();
         let copy = move |stop: StopSignal| {
             // The connections belong to the thread, so the broker's client cannot be used.
             let work = async {
-                let http = HttpClient::new(http);
+                let http = HttpClient::new(options).with_routes(routes);
                 let metadata = MetadataClient::new(http.clone(), nodes, MetadataClientOptions::default());
                 run(MIRROR_FEATURES, &mirror, &owner, &Controllers { metadata, http }, None).await
             };

@@ -130,7 +130,8 @@ impl Monitor for BrokerMonitor {
     }
 
     fn probe_quorum(&self) -> BoxFuture<'_, SilentNodes> {
-        Box::pin(survey::silent_nodes(&self.quorum.0, self.quorum.1.clone()))
+        let (http, configured) = &self.quorum;
+        Box::pin(survey::silent_nodes(http, http.routes().nodes(configured).to_vec()))
     }
 
     fn refresh<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, ()> {

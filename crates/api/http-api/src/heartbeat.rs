@@ -62,6 +62,9 @@ pub struct HeartbeatResponse {
     /// a warning about partitions that can never spare a replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_notice: Option<String>,
+    /// The base URLs of the metadata nodes that can become the next controller.
+    #[serde(default)]
+    pub voters: Vec<String>,
     /// The controller's wall clock in Unix milliseconds.
     pub timestamp: u64,
 }

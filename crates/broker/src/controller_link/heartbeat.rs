@@ -29,7 +29,7 @@ impl ControllerLinkTask {
             api::heartbeat(self.config.broker_id, request).sent_by(self.link.handle().controller_proof());
         let result = call.send_within(&self.http, url, self.config.timings.request_timeout).await;
         self.link.metrics().heartbeat(result.is_ok(), begun.elapsed());
-        result
+        result.inspect(|response| self.http.routes().set_voters(&response.voters))
     }
 }
 

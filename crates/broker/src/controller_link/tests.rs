@@ -44,6 +44,7 @@ fn push(update_type: UpdateType, node: u64, term: u64, version: u64) -> Metadata
 fn heartbeat_ok(node: u64, term: u64, version: u64, broker_status: BrokerStatus) -> JobResult {
     JobResult::Heartbeat(Ok(HeartbeatResponse {
         shutdown_notice: None,
+        voters: Vec::new(),
         success: true,
         metadata_version: MetadataVersion(version),
         controller_id: NodeId(node),

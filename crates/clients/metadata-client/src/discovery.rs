@@ -60,8 +60,8 @@ impl ControllerDiscovery {
     }
 
     /// Returns the base URLs of all metadata nodes.
-    pub fn nodes(&self) -> &[String] {
-        &self.nodes
+    pub fn nodes(&self) -> std::sync::Arc<[String]> {
+        self.http.routes().nodes(&self.nodes)
     }
 
     /// Asks all nodes once. Usually takes about a millisecond, and by default at most a second.
@@ -70,8 +70,11 @@ impl ControllerDiscovery {
     }
 
     async fn ask_all(&self) -> Result<Controller, DiscoveryError> {
-        let majority = self.nodes.len() / 2 + 1;
-        let mut requests: FuturesUnordered<_> = self.nodes.iter().map(|node| self.ask(node)).collect();
+        // After a disaster, a new quorum can have the configured addresses again.
+        let current = self.nodes();
+        let nodes = current.iter().chain(self.nodes.iter().filter(|node| !current.contains(node)));
+        let majority = nodes.clone().count() / 2 + 1;
+        let mut requests: FuturesUnordered<_> = nodes.map(|node| self.ask(node)).collect();
         let mut best: Option<Controller> = None;
         let mut agreeing = 0;
         let mut rival: Option<Controller> = None;

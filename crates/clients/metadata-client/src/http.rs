@@ -250,7 +250,7 @@ impl HttpClient {
         Self { routes, ..self }
     }
 
-    pub fn routes(&self) -> &Routes {
+    pub fn routes(&self) -> &Arc<Routes> {
         &self.routes
     }
 

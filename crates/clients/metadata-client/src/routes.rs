@@ -11,7 +11,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use common::{Endpoint, IncarnationId, endpoint::is_loopback};
@@ -32,6 +32,8 @@ struct Addresses {
     working: BTreeMap<Endpoint, Route>,
     /// The quorum of the given nodes, as they last reported it.
     quorum_id: Option<HeaderValue>,
+    /// The base URLs of the voters, as the controller last reported them.
+    voters: Option<Arc<[String]>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -56,6 +58,18 @@ impl Routes {
         let parse =
             |url: &String| Endpoint::parse_url(url).or_else(|| Endpoint::parse_url(&format!("{url}:80")));
         self.lock().given = urls.iter().filter_map(parse).collect();
+    }
+
+    /// Replaces the configured metadata nodes, unless `urls` is empty. A server outlives them.
+    pub fn set_voters(&self, urls: &[String]) {
+        if !urls.is_empty() {
+            self.lock().voters = Some(urls.into());
+        }
+    }
+
+    /// Returns the base URLs of the current metadata nodes.
+    pub fn nodes(&self, configured: &[String]) -> Arc<[String]> {
+        self.lock().voters.clone().unwrap_or_else(|| configured.into())
     }
 
     /// Adds the advertised URL of a metadata node.

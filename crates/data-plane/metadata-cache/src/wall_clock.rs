@@ -297,7 +297,8 @@ impl WallClock {
             let interval = if self.state().is_confirmed() { TICKS_CONFIRMED } else { TICKS_UNCONFIRMED };
             if ticks >= interval || !has_responses {
                 ticks = 0;
-                let Some(offsets_ms) = stop.or(self.shared.controllers.ask(http, nodes)).await else {
+                let nodes = http.routes().nodes(nodes);
+                let Some(offsets_ms) = stop.or(self.shared.controllers.ask(http, &nodes)).await else {
                     return;
                 };
                 has_responses |= self.shared.controllers.update(&offsets_ms, nodes.len());

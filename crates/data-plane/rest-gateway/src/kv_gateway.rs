@@ -37,8 +37,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 pub struct KvGateway {
     http: HttpClient,
     link: ControllerHandle,
-    nodes: Vec<String>,
-    /// The node for the next read, as an index into `nodes`.
+    configured: Vec<String>,
+    /// The position of the node for the next read.
     next: AtomicUsize,
     breakers: CircuitBreakers<usize>,
 }
@@ -50,7 +50,7 @@ impl KvGateway {
         Self {
             http: http.clone(),
             link: link.clone(),
-            nodes: nodes.iter().map(|url| url.trim_end_matches('/').to_owned()).collect(),
+            configured: nodes.iter().map(|url| url.trim_end_matches('/').to_owned()).collect(),
             // Start at a random node, because all brokers have the same list.
             next: AtomicUsize::new(fastrand::usize(..)),
             breakers: CircuitBreakers::default(),
@@ -58,24 +58,24 @@ impl KvGateway {
     }
 
     /// Returns the controller, if it is known.
-    fn controller(&self) -> Option<usize> {
+    fn controller(&self, nodes: &[String]) -> Option<usize> {
         let controller = self.link.status().controller?;
-        self.nodes.iter().position(|node| *node == controller.url)
+        nodes.iter().position(|node| *node == controller.url)
     }
 
     /// Waits until a node other than `node` is the controller.
-    async fn wait_for_successor(&self, node: usize) {
-        while self.controller().is_none_or(|controller| controller == node) {
+    async fn wait_for_successor(&self, nodes: &[String], node: usize) {
+        while self.controller(nodes).is_none_or(|controller| controller == node) {
             tokio::time::sleep(SUCCESSOR_INTERVAL).await;
         }
     }
 
     /// Returns the nodes in the order in which to try them. Those that keep failing come last.
-    fn candidates(&self, is_read: bool) -> Vec<usize> {
-        let count = self.nodes.len().max(1);
-        let known = if is_read { None } else { self.controller() };
+    fn candidates(&self, nodes: &[String], is_read: bool) -> Vec<usize> {
+        let count = nodes.len().max(1);
+        let known = if is_read { None } else { self.controller(nodes) };
         let start = known.unwrap_or_else(|| self.next.fetch_add(1, Ordering::Relaxed) % count);
-        let mut order: Vec<usize> = (start..self.nodes.len()).chain(0..start).collect();
+        let mut order: Vec<usize> = (start..nodes.len()).chain(0..start).collect();
         let (client, _) = current_client();
         let now = Instant::now();
         order.sort_by_cached_key(|node| !self.breakers.would_admit(*node, &client, now));
@@ -93,18 +93,19 @@ impl KvGateway {
         let mut failure = Cow::from("all of them failed recently");
         loop {
             let mut refusal = None;
-            for node in self.candidates(is_read) {
-                let Some(base_url) = self.nodes.get(node) else { continue };
+            let nodes = self.http.routes().nodes(&self.configured);
+            for node in self.candidates(&nodes, is_read) {
+                let Some(base_url) = nodes.get(node) else { continue };
                 if self.breakers.admit(node, &client, Instant::now()).is_err() {
                     continue;
                 }
                 let mut attempt = request.clone().timeout(ATTEMPT_TIMEOUT + wait);
                 attempt.url = format!("{base_url}{path}");
-                let is_to_controller = !is_read && self.controller() == Some(node);
+                let is_to_controller = !is_read && self.controller(&nodes) == Some(node);
                 let response = tokio::select! {
                     response = self.http.open(attempt) => response,
                     // Stop waiting, because the former controller may be paused or partitioned.
-                    () = self.wait_for_successor(node), if is_to_controller => {
+                    () = self.wait_for_successor(&nodes, node), if is_to_controller => {
                         let detail = "another node has become the controller".to_owned();
                         Err(HttpError::Broken { url: base_url.clone(), detail })
                     }

@@ -88,6 +88,7 @@ pub(super) async fn post(
         controller_term: term,
         broker_status: status,
         shutdown_notice,
+        voters: api.consensus.voter_urls(),
         timestamp: clock::unix_ms(),
     }))
 }

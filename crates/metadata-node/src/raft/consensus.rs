@@ -206,6 +206,17 @@ impl Consensus {
         self.inner.raft.metrics().borrow_watched().running_state.is_ok()
     }
 
+    /// Returns the base URLs of the voters.
+    pub(crate) fn voter_urls(&self) -> Vec<String> {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        // During a replacement, two generations of a node are members.
+        let urls =
+            membership.voter_ids().filter_map(|id| Some((id.node(), membership.get_node(&id)?.url.clone())));
+        urls.collect_tree::<BTreeMap<_, _>>().into_values().collect()
+    }
+
     /// Returns a copy of the Raft state.
     pub(crate) fn status(&self) -> RaftStatus {
         let (digest, version, applied) = self.inner.applied.read(|applied| {

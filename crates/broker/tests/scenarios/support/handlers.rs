@@ -212,6 +212,7 @@ async fn heartbeat(
         controller_term: controller.controller_term,
         broker_status,
         shutdown_notice: None,
+        voters: Vec::new(),
         timestamp: runtime::clock::unix_ms(),
     })
     .into_response()

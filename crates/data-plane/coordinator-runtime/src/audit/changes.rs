@@ -26,7 +26,7 @@ impl ChangeHistory {
         let call = api::history(&query);
         let mut incomplete = None;
         let mut has_failed = false;
-        for node in &self.nodes {
+        for node in &*self.http.routes().nodes(&self.nodes) {
             match call.send(&self.http, node).await {
                 // The node may be behind.
                 Ok(changes) if changes.is_empty() => {}

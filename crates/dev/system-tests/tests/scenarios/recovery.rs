@@ -7,6 +7,7 @@ use std::{
 };
 
 use http_api::storage::StoredLogList;
+use local_cluster::ports::ReservedPort;
 use metadata_client::{HttpClient, HttpRequest, api};
 use serde_json::{Value, json};
 use settings::services_json::{AuthorizationMode, SecurityMode};
@@ -143,6 +144,40 @@ fn start_node(services: &Path, id: &str) -> Child {
     let mut command = Command::new(dmq());
     command.args(["metadata-node", "--id", id, "--services"]).arg(services).kill_on_drop(true);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_broker_follows_the_quorum_to_other_addresses() {
+    let mut own = SmallCluster::start().await;
+    let services = own.cluster.local().services_file();
+    let database = own.cluster.databases().remove(0);
+    let id = &replace_nodes(&services)[0];
+    let port = ReservedPort::find().unwrap();
+    let url = format!("http://127.0.0.1:{}", port.number());
+    let mut file: Value = serde_json::from_str(&fs::read_to_string(&services).unwrap()).unwrap();
+    let nodes = file.pointer_mut("/services/metadata-services").unwrap().as_array_mut().unwrap();
+    let mut old = nodes[0].clone();
+    (old["id"], old["database"]) = (json!(1), json!(database));
+    (nodes[0]["port"], nodes[0]["url"]) = (json!(port.number()), json!(url));
+    nodes.push(old);
+    fs::write(&services, file.to_string()).unwrap();
+    let mut node = start_node(&services, id);
+    own.run(&format!("raft members add {id} {url} --timeout 1m")).await;
+    own.run("raft members remove 1 --timeout 1m").await;
+    let key = format!("{}/api/v1/kv/keys/k?consistency=linearizable", own.cluster.config().brokers[0].url);
+    let wait_for_read = async || {
+        wait_until("the broker forwards a read", DEADLINE, async || {
+            HttpClient::default().send(HttpRequest::get(key.clone())).await.is_ok_and(|it| it.status == 404)
+        })
+        .await;
+    };
+    wait_for_read().await;
+    own.cluster.kill(NODE).await;
+    node.kill().await.unwrap();
+    let _node = start_node(&services, id);
+    wait_for_read().await;
+    own.run("topic create orders -p 1").await;
+    produce(&own.shell, "orders", "a\n").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -177,7 +177,15 @@ async fn registered_broker_is_listed_with_its_last_heartbeat() {
     let answer = node.post(heartbeat, &body).await.expect_status(200);
     assert_eq!(
         keys(&answer),
-        ["brokerStatus", "controllerId", "controllerTerm", "metadataVersion", "success", "timestamp"]
+        [
+            "brokerStatus",
+            "controllerId",
+            "controllerTerm",
+            "metadataVersion",
+            "success",
+            "timestamp",
+            "voters"
+        ]
     );
     assert_eq!(answer["metadataVersion"], registered["metadataVersion"]);
     assert_eq!(answer["brokerStatus"], "ONLINE");
