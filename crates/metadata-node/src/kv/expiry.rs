@@ -113,6 +113,7 @@ async fn expire_during_term(consensus: &Consensus, lane: &Lane, expiry: &Expiry)
                 principal: None,
                 sender: None,
                 request_id: None,
+                is_final: false,
                 kv: command,
             };
             // After a failure, the same keys and sessions are due again a second later.

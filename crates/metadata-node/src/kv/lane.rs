@@ -261,6 +261,7 @@ mod tests {
             principal: None,
             sender: None,
             request_id: None,
+            is_final: false,
             kv,
         };
         let (sender, result) = oneshot::channel();
@@ -302,7 +303,15 @@ mod tests {
             let sender = Some(Sender { owner: user.parse().unwrap(), allowance: Allowance::Share });
             let author = user.to_owned();
             let kv = large(1);
-            let proposal = KvProposal { time_ms: 0, author, principal: None, sender, request_id: None, kv };
+            let proposal = KvProposal {
+                time_ms: 0,
+                author,
+                principal: None,
+                sender,
+                request_id: None,
+                is_final: false,
+                kv,
+            };
             // Without the budget of tokio's scheduler, each write reaches the queue or its wait.
             Box::pin(tokio::task::unconstrained(lane.propose(proposal, Instant::now() + LONG)))
         };

@@ -51,11 +51,12 @@ impl Decision {
         !self.keys.is_empty() || self.started.is_some() || !self.ended.is_empty() || self.skipped > 0
     }
 
-    /// Whether the request must be remembered. Deleting a missing key has no effect, but a delayed
-    /// duplicate of the request would delete a value that was written after the response.
-    fn must_be_remembered(&self) -> bool {
+    /// Whether the request must be remembered. A failed condition and the deletion of a missing key
+    /// have no effect, but a delayed duplicate of the request could have one after the response.
+    fn must_be_remembered(&self, is_final: bool) -> bool {
         match &self.outcome {
             _ if self.has_effect() => true,
+            KvOutcome::Otherwise { .. } if is_final => true,
             KvOutcome::Done { results } | KvOutcome::Otherwise { results, .. } => {
                 results.contains(&OperationResult::Deleted(false))
             }
@@ -68,8 +69,8 @@ impl KeyValueStore {
     /// Applies the command at Raft index `index`.
     ///
     /// Repeating a request id that the same user has already used changes nothing, provided that
-    /// the first request had an effect or deleted a missing key. The caller gets the stored result
-    /// if the command is identical, and [`KvRejection::IdempotencyKeyReused`] otherwise.
+    /// the first request was remembered. The caller gets the stored result if the command is
+    /// identical, and [`KvRejection::IdempotencyKeyReused`] otherwise.
     pub fn apply(&mut self, index: Revision, proposal: &KvProposal) -> AppliedKvCommand {
         let index = self.revision_at(index.0);
         let principal = proposal.principal.as_ref();
@@ -94,7 +95,7 @@ impl KeyValueStore {
             }
         };
         let outcome = decision.outcome.clone();
-        let is_remembered = decision.must_be_remembered();
+        let is_remembered = decision.must_be_remembered(proposal.is_final);
         let changes = self.perform(index, decision);
         if let Some((request_id, fingerprint)) = request.filter(|_| is_remembered) {
             self.requests.remember(RememberedRequest {

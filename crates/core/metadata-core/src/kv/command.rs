@@ -35,6 +35,9 @@ pub struct KvProposal {
     /// The idempotency key of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<RequestId>,
+    /// Whether a failed condition ends the request. A request that waits for a lock tries again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_final: bool,
     pub kv: KvCommand,
 }
 

@@ -1,8 +1,8 @@
 //! The results of applied requests, by idempotency key. See [`crate::request_table`].
 //!
-//! Only requests that changed the store or deleted a missing key are recorded. All others are
-//! evaluated again on retry, because a request that waits for a lock uses the same id for each
-//! attempt. The store has its own table, because it receives more requests in a second than the
+//! Requests are recorded if they changed the store, deleted a missing key, or ended with a failed
+//! condition. A request that waits for a lock uses the same id for each attempt, and is evaluated
+//! again. The store has its own table, because it receives more requests in a second than the
 //! metadata in an hour.
 //!
 //! Large results have a table and a size limit of their own. When one is removed, its request stays

@@ -63,6 +63,7 @@ impl Applier {
             principal: Some(user(name)),
             sender: Some(sender(name, Allowance::Share)),
             request_id: request_id.map(RequestId::from_u128),
+            is_final: false,
             kv,
         };
         let applied = self.store.apply(Revision(self.index), &proposal);
@@ -77,8 +78,15 @@ impl Applier {
     /// Applies a command without checking the invariants, which takes time for a large store.
     fn send(&mut self, sender: Option<Sender>, kv: KvCommand) -> Result<KvOutcome, KvRejection> {
         self.index += 1;
-        let proposal =
-            KvProposal { time_ms: 0, author: String::new(), principal: None, sender, request_id: None, kv };
+        let proposal = KvProposal {
+            time_ms: 0,
+            author: String::new(),
+            principal: None,
+            sender,
+            request_id: None,
+            is_final: false,
+            kv,
+        };
         self.store.apply(Revision(self.index), &proposal).result.result
     }
 
@@ -286,6 +294,7 @@ fn a_full_store_accepts_only_smaller_changes() {
             principal: None,
             sender: None,
             request_id: None,
+            is_final: false,
             kv: kv_command,
         };
         kv.store.apply(Revision(kv.index), &proposal).result.result.err()
@@ -442,6 +451,7 @@ fn json_forms_do_not_change() {
         principal: None,
         sender: None,
         request_id: None,
+        is_final: false,
         kv: command,
     };
     let json = concat!(
@@ -526,7 +536,7 @@ proptest! {
                 time_ms: kv.index,
                 author: "test".to_owned(),
                 principal: Some(user("alice")), sender: Some(sender("alice", Allowance::Share)),
-                request_id: request_id.map(RequestId::from_u128),
+                request_id: request_id.map(RequestId::from_u128), is_final: false,
                 kv: command,
             };
             let json = serde_json::to_string(&proposal).unwrap();
@@ -575,8 +585,15 @@ fn small_keys_of_one_user_leave_memory_for_others() {
     let write = |name: &str| batch(Vec::new(), vec![put(name, "1")]);
     let fits = |applier: &Applier, name: &str, kv, bytes_max| {
         let sender = Some(sender(name, Allowance::Share));
-        let proposal =
-            KvProposal { time_ms: 0, author: String::new(), principal: None, sender, request_id: None, kv };
+        let proposal = KvProposal {
+            time_ms: 0,
+            author: String::new(),
+            principal: None,
+            sender,
+            request_id: None,
+            is_final: false,
+            kv,
+        };
         applier.store.refusal_for_memory(&proposal, bytes_max).is_none()
     };
     let mut applier = Applier::default();

@@ -52,6 +52,7 @@ fn run(input: &[u8]) -> u64 {
             principal: None,
             sender: None,
             request_id: None,
+            is_final: false,
             kv: KvCommand::Batch(batch),
         };
         match store.apply(Revision(index), &proposal).result.result {

@@ -41,6 +41,8 @@ pub(crate) struct KvClient {
     author: Author,
     permissions: Permissions,
     request_id: Option<RequestId>,
+    /// See [`KvProposal::is_final`].
+    pub(super) is_final: bool,
     /// Opened on first use.
     responses: OnceLock<Account>,
 }
@@ -70,7 +72,14 @@ impl FromRequestParts<Arc<Api>> for KvClient {
         let permissions = permissions.ok_or_else(|| {
             ProblemResponse::from_code(ErrorCode::Internal, "no permissions are attached to the request")
         })?;
-        Ok(Self { api: Arc::clone(api), author, permissions, request_id, responses: OnceLock::new() })
+        Ok(Self {
+            api: Arc::clone(api),
+            author,
+            permissions,
+            request_id,
+            is_final: true,
+            responses: OnceLock::new(),
+        })
     }
 }
 
@@ -157,6 +166,7 @@ impl KvClient {
         };
         let hides_sums = matches!(&command, KvCommand::Batch(batch) if !self.sees_sums(batch));
         let pool = Pools::kv_pool(&command);
+        let has_conditions = matches!(&command, KvCommand::Batch(batch) if !batch.conditions.is_empty());
         let proposal = KvProposal {
             // The controller fills in the time.
             time_ms: 0,
@@ -164,6 +174,7 @@ impl KvClient {
             principal: self.principal(),
             sender,
             request_id: self.request_id,
+            is_final: self.is_final && has_conditions,
             kv: command,
         };
         let changed = self.kv().change(proposal).await;

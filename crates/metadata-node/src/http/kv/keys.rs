@@ -107,7 +107,7 @@ fn unknown_key(key: &Key, revision: Revision, stale_ms: Option<u64>) -> ProblemR
 
 /// Handles `PUT_KEY`.
 pub(crate) async fn put(
-    client: KvClient,
+    mut client: KvClient,
     PathParams(key): PathParams<String>,
     _: NoQueryParams,
     JsonBody(request): JsonBody<PutKeyRequest>,
@@ -127,6 +127,7 @@ pub(crate) async fn put(
         let problem = Problem::new(ErrorCode::InvalidRequest, detail).with("field", "maxWaitMs");
         return Err(problem.into());
     }
+    client.is_final = false;
     let _watch = client.reserve_watch()?;
     let deadline = Instant::now() + Duration::from_millis(wait_ms.min(WAIT_MS_MAX));
     let _turn = wait_for_turn(&client, &key, deadline).await?;

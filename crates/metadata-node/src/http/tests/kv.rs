@@ -198,6 +198,20 @@ async fn a_repeated_request_for_a_lock_returns_its_token() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_delayed_duplicate_of_a_refused_write_has_no_effect() {
+    let node = TestNode::leading().await;
+    let (path, request_id) = (format!("{KEYS}/a"), Uuid::new_v4().to_string());
+    let create = async || {
+        let request = Request::put(&path).header("idempotency-key", &request_id);
+        node.send(request.body(Body::from(r#"{"value": 2, "ifRevision": 0}"#)).unwrap()).await
+    };
+    put(&node, "a", json!({"value": 1})).await.expect_status(200);
+    create().await.expect_problem(ErrorCode::RevisionMismatch);
+    node.send_empty(Method::DELETE, &path).await.expect_status(200);
+    create().await.expect_problem(ErrorCode::RevisionMismatch);
+}
+
+#[tokio::test(start_paused = true)]
 async fn keys_and_sessions_expire() {
     let node = TestNode::leading().await;
     let session = node.post("/api/v1/kv/sessions", &json!({"ttlMs": 1_000})).await.expect_status(201);

@@ -206,6 +206,7 @@ mod tests {
             principal: None,
             sender: None,
             request_id: None,
+            is_final: false,
             kv: KvCommand::Batch(batch),
         };
         kv.apply(Revision(1), &proposal).result.result.unwrap();

@@ -56,6 +56,7 @@ fn sample() -> AppliedState {
             principal: None,
             sender: None,
             request_id: Some(Uuid::from_u128(u128::from(id))),
+            is_final: false,
             kv: KvCommand::Batch(KvBatch { operations: vec![put], ..KvBatch::default() }),
         };
         applied.kv.apply(Revision(id), &proposal).result.result.unwrap();

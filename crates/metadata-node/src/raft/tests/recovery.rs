@@ -20,7 +20,15 @@ fn put(key: &str, value: &str) -> KvProposal {
     let put = KvOperation::Put { key, value, session: None, ttl_ms: None };
     let batch = KvBatch { operations: vec![put], ..KvBatch::default() };
     let kv = KvCommand::Batch(batch);
-    KvProposal { time_ms: 0, author: "test".to_owned(), principal: None, sender: None, request_id: None, kv }
+    KvProposal {
+        time_ms: 0,
+        author: "test".to_owned(),
+        principal: None,
+        sender: None,
+        request_id: None,
+        is_final: false,
+        kv,
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
