@@ -144,7 +144,11 @@ impl Queue {
         }
         self.check_delivery(context)?;
         let mut start = Bound::Unbounded;
-        while held.len() + jobs.len() < request.jobs_max && bytes < PAGE_BYTES {
+        // A delivery that holds a whole batch for an unavailable partition still gets a few jobs.
+        let extra =
+            request.jobs_max.div_ceil(10).min(request.jobs_max.saturating_mul(2).saturating_sub(held.len()));
+        let jobs_max = request.jobs_max.saturating_sub(held.len()).max(extra);
+        while jobs.len() < jobs_max && bytes < PAGE_BYTES {
             let Some((place, id)) = self.first_ready(start) else { break };
             start = Bound::Excluded(place);
             if self.jobs.get(&id).is_some_and(|it| it.job.seems_expired(context.now)) {

@@ -15,6 +15,16 @@ fn with_records() -> Partition {
 }
 
 #[test]
+fn a_delivery_that_holds_a_whole_batch_gets_further_jobs_up_to_a_limit() {
+    let mut partition = with_records();
+    for expected in [&[false][..], &[true, false], &[true, true]] {
+        let jobs =
+            partition.call(TakeJobs { deliver_to: target_topic(), ..take_request(1, 1, false) }).unwrap();
+        assert_eq!(jobs.iter().map(|job| job.is_repeated).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn a_changed_due_time_changes_the_order() {
     let mut partition = with_records();
     let start = Some(JobStart::After(10));
