@@ -45,6 +45,8 @@ impl AuditTopic {
     async fn create(&self) -> Result<(), CoordinatorTopicError> {
         let replicas = REPLICAS.min(self.image.replicas_max(self.configured_brokers));
         let configs = [
+            // A user who may change the defaults of the cluster must not shorten the log.
+            ("retention.bytes".to_owned(), "-1".to_owned()),
             ("cleanup.policy".to_owned(), "delete".to_owned()),
             ("retention.ms".to_owned(), RETENTION.as_millis().to_string()),
         ];

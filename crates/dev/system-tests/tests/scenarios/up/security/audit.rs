@@ -106,6 +106,8 @@ async fn the_audit_log_is_complete_after_a_restart() {
     // Clients cannot change the log.
     let deleted = cluster.run(testkit::dmq(), &["topic", "delete", "__audit"], "").await;
     assert!(stderr(&deleted).contains("internal"), "{}", stderr(&deleted));
+    let topic = cluster.admin(&["topic", "describe", "__audit"]).await;
+    assert_eq!(topic["configs"]["retention.bytes"], "-1", "a default of the cluster must not apply");
 
     let cluster = cluster.restart().await;
     cluster.admin(&["topic", "create", "billing", "--partitions", "1"]).await;
