@@ -65,8 +65,8 @@ pub struct RestoreTopicRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "orders-old")]
     pub topic_name: Option<String>,
-    /// Restore the topic even if it has lost its disks, or if its default retention or compaction
-    /// may have become stricter.
+    /// Restore the topic even if it has lost disks or replicas, or if its default retention or
+    /// compaction may have become stricter.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use auth::Permissions;
 use axum::{Json, extract::State, http::StatusCode, response::Response};
-use common::{CollectTree, Topic, TopicId};
+use common::{CollectTree, MetadataVersion, Topic, TopicId, TopicName};
 use http_api::{ErrorCode, Problem, query::ReadQuery, topics::RestoreTopicRequest};
 use http_server::JsonBody;
 use metadata_core::{Command, CommandOutcome, DeletedTopic};
@@ -51,8 +51,7 @@ pub(super) async fn restore(
         None => former_name,
     };
     if !request.force {
-        Box::pin(check_defaults(&api, topic_id)).await?;
-        api.consensus.read(|state| state.deleted_topics().get(topic_id).map_or(Ok(()), check_disks))?;
+        Box::pin(check_undo(&api, topic_id, &topic_name)).await?;
     }
     let command = Command::RestoreTopic { topic_id, topic_name, always_inherits: true };
     let (outcome, version) = match proposer.propose(command).await {
@@ -61,6 +60,45 @@ pub(super) async fn restore(
     };
     wait_for_brokers(&api, version).await?;
     topic_response(outcome, StatusCode::OK, &permissions)
+}
+
+/// Refuses an undo that cannot return the topic as it was at its deletion.
+async fn check_undo(api: &Api, topic_id: TopicId, new_name: &TopicName) -> ApiResult<()> {
+    let turn = api.images.past.lock().await;
+    // A new controller may not have applied the deletion or the latest defaults yet.
+    api.consensus.linearizable().await?;
+    let now = api.consensus.read(metadata_core::State::clone);
+    let Some(deleted) = now.deleted_topics().get(topic_id) else { return Ok(()) };
+    let moment = Moment::Version(MetadataVersion(deleted.deleted_at.0.saturating_sub(1)));
+    let before = match past::state_at(api, &turn, moment).await {
+        Ok(before) => Some(before),
+        Err(problem) if problem.code() == ErrorCode::HistoryGone => None,
+        Err(problem) => return Err(problem),
+    };
+    // This check comes first, because the others advise `force`, which skips it.
+    check_defaults(&deleted.topic, before.as_ref(), &now)?;
+    check_disks(deleted)?;
+    let former = before.as_ref().and_then(|before| before.topic_by_id(topic_id));
+    check_replicas(&deleted.topic, former.map(|it| &**it), new_name)
+}
+
+/// Refuses an undo after which a topic has fewer copies. A drain does not move deleted topics, so
+/// the removal of a broker takes their replicas away. `former` is the topic at its deletion, if the
+/// history still has it.
+fn check_replicas(topic: &Topic, former: Option<&Topic>, new_name: &TopicName) -> ApiResult<()> {
+    let initial = usize::from(topic.replication_factor.unsigned_abs());
+    let counts = topic.partitions.iter().enumerate().map(|(index, now)| {
+        let before = former.and_then(|former| former.partitions.get(index));
+        (now.replicas.len(), before.map_or(initial, |it| it.replicas.len()))
+    });
+    let Some((left, all)) = counts.filter(|(left, all)| left < all).min() else { return Ok(()) };
+    let name = &topic.topic_name;
+    let detail = format!(
+        "topic `{name}` would return with {left} of {all} replicas, because brokers were removed after its \
+         deletion; add --force (REST: `force`), and then run `dmq topic alter {new_name} \
+         --replication-factor {all}`"
+    );
+    Err(ProblemResponse::from_code(ErrorCode::InvalidConfig, detail))
 }
 
 /// Refuses an undo that cannot return all records. A new disk gets no copies of deleted topics.
@@ -80,26 +118,20 @@ fn check_disks(deleted: &DeletedTopic) -> ApiResult<()> {
 
 /// Refuses an undo after which stricter defaults could remove records. An operator who lowers a
 /// default can exempt live topics, but not deleted ones.
-async fn check_defaults(api: &Api, topic_id: TopicId) -> ApiResult<()> {
-    let turn = api.images.past.lock().await;
-    // A new controller may not have applied the deletion or the latest defaults yet.
-    api.consensus.linearizable().await?;
-    let now = api.consensus.read(metadata_core::State::clone);
-    let Some(deleted) = now.deleted_topics().get(topic_id) else { return Ok(()) };
+fn check_defaults(
+    topic: &Topic,
+    before: Option<&metadata_core::State>,
+    now: &metadata_core::State,
+) -> ApiResult<()> {
     if now.broker_configs().cluster_value(LOG_CLEANUP_PAUSED) {
         return Ok(());
     }
-    let reason = match past::state_at(api, &turn, Moment::Version(deleted.deleted_at)).await {
-        Ok(before) => match stricter_default(&deleted.topic, &before, &now) {
-            Some(setting) => format!("the default of `{setting}` has become stricter since its deletion"),
-            None => return Ok(()),
-        },
-        Err(problem) if problem.code() == ErrorCode::HistoryGone => {
-            "the controller no longer knows the defaults at the time of its deletion".to_owned()
-        }
-        Err(problem) => return Err(problem),
+    let reason = match before.map(|before| stricter_default(topic, before, now)) {
+        Some(None) => return Ok(()),
+        Some(Some(setting)) => format!("the default of `{setting}` has become stricter since its deletion"),
+        None => "the controller no longer knows the defaults at the time of its deletion".to_owned(),
     };
-    let name = &deleted.topic.topic_name;
+    let name = &topic.topic_name;
     let detail = format!(
         "topic `{name}` could lose records, because {reason}; run `dmq cluster config -c \
          log.cleanup.paused=true`, restore the topic, give it its own settings, and end the pause. To \

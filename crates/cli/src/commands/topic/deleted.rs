@@ -47,8 +47,8 @@ pub(crate) struct RestoreArgs {
     /// New name of the topic, if its old name is in use
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
-    /// Restore the topic even if it has lost its disks, or its default retention or compaction has
-    /// become stricter
+    /// Restore the topic even if it has lost disks or replicas, or its default retention or
+    /// compaction has become stricter
     #[arg(long)]
     force: bool,
 }

@@ -1,6 +1,6 @@
 //! A deleted topic returns with the progress of its groups, even if its name was used meanwhile.
 
-use common::{Offset, PartitionId, TopicId};
+use common::{BrokerId, Offset, PartitionId, TopicId};
 use http_api::{broker_configs::AlterBrokerConfigsRequest, topics::RestoreTopicRequest};
 use kafka_client::{ClusterOptions, Consumer, ConsumerOptions, StartAt, TopicPartition};
 use kafka_wire::ErrorCode;
@@ -283,5 +283,26 @@ fn a_topic_whose_disks_were_replaced_is_restored_only_by_force() {
         assert!(refusal.contains("has lost the records of 1 of its 1 partitions"), "{refusal}");
         cluster.call(api::restore_topic(kept, &plain)).await;
         cluster.call(api::restore_topic(lost, &RestoreTopicRequest { force: true, ..plain })).await;
+    });
+}
+
+#[test]
+fn a_topic_whose_brokers_were_removed_is_restored_only_by_force() {
+    scenario(async |cluster| {
+        cluster.start_brokers(&[101, 102], &[]).await;
+        let kept = create_topic(cluster, "kept", 1, &[101]).await;
+        let reduced = create_topic(cluster, "reduced", 1, &[101, 102]).await;
+        for topic in ["kept", "reduced"] {
+            delete_topic(cluster, topic).await;
+        }
+        cluster.crash(102).await;
+        cluster.call(api::remove_broker(BrokerId(102))).await;
+
+        let plain = RestoreTopicRequest::default();
+        let refusal = api::restore_topic(reduced, &plain).send(&HttpClient::default(), &cluster.url(1)).await;
+        let refusal = refusal.unwrap_err().to_string();
+        assert!(refusal.contains("would return with 1 of 2 replicas"), "{refusal}");
+        cluster.call(api::restore_topic(kept, &plain)).await;
+        cluster.call(api::restore_topic(reduced, &RestoreTopicRequest { force: true, ..plain })).await;
     });
 }
