@@ -87,6 +87,7 @@ fn check_blame(plan: &Plan, faults: &[PlannedFault], diagnosis: &Diagnosis) -> R
         ProblemKind::BrokerOffline if !of_nodes().all(Fault::keeps_sessions) || plan.operator => true,
         // A broker can only compare its clock with those of the nodes.
         ProblemKind::ClockWrong if of_nodes().any(|it| matches!(it, Fault::MoveClock { .. })) => true,
+        ProblemKind::BrokerDemoted if faults.iter().any(|it| is_single_complaint(it, problem)) => true,
         // The subject is the leader, which has only measured the writes.
         ProblemKind::WritesSlow => !faults.is_empty(),
         _ => accused(problem).is_empty() || accused(problem).into_iter().any(has_fault),
@@ -95,6 +96,14 @@ fn check_blame(plan: &Plan, faults: &[PlannedFault], diagnosis: &Diagnosis) -> R
         Some(problem) => Err(format!("a process without a fault is blamed: {}", problem.text)),
         None => Ok(()),
     }
+}
+
+/// Whether the evidence is one link of a broker that loses large packets. Its other links work
+/// while they carry only small ones, so nothing shows which end has failed.
+fn is_single_complaint(planned: &PlannedFault, problem: &Problem) -> bool {
+    matches!(planned.fault, Fault::LoseLargePackets { .. })
+        && problem.text.matches("cannot fetch").count() == 1
+        && problem.text.contains(&format!("broker {} cannot fetch", planned.server))
 }
 
 /// `period` has the times of the request and of the response.

@@ -3,7 +3,7 @@
 //! Only the decisions are replicated. A new controller begins without reports, and starts each
 //! probation again. Times are milliseconds on a clock that never decreases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Demotion, DemotionCause, Impairment};
 use serde::{Deserialize, Serialize};
@@ -75,6 +75,8 @@ struct Case {
     /// The time of the first report after the last gap.
     resumed_ms: u64,
     listeners: Option<Vec<ListenerProbe>>,
+    /// See [`Observation::silent_leaders`].
+    silent_leaders: BTreeSet<BrokerId>,
     /// The latest run of symptoms.
     episode: Option<Episode>,
     /// The evidence of the latest symptom.
@@ -182,6 +184,7 @@ impl HealthJudge {
                 (case.steady_since_ms, case.episode) = (now_ms, None);
             }
             case.update(now_ms, broker, symptoms.get(&broker.broker_id), gap_max_ms);
+            case.update_silent_leaders(state, self.session_ms);
         }
         let command = state.brokers().find_map(|broker| {
             let Broker { broker_id, broker_epoch, .. } = *broker;
@@ -249,6 +252,7 @@ impl HealthJudge {
             broker,
             report,
             listeners: case.listeners.as_deref().unwrap_or_default(),
+            silent_leaders: &case.silent_leaders,
             leads: state.leader_partitions(broker.broker_id) > 0,
             age_ms,
             steady_ms: at_ms.saturating_sub(case.steady_since_ms),
@@ -277,6 +281,15 @@ impl Case {
         if let Some(demotion) = &broker.demotion {
             self.probation = Some((demotion.probation_ms, now_ms));
         }
+    }
+
+    fn update_silent_leaders(&mut self, state: &State, session_ms: u64) {
+        self.silent_leaders.retain(|id| {
+            let demotion = state.broker(*id).and_then(|broker| broker.demotion.as_deref());
+            demotion.is_some_and(|it| it.cause == DemotionCause::BrokenLink)
+        });
+        let links = self.report.iter().flat_map(|(report, _)| &report.links);
+        self.silent_leaders.extend(links.filter(|it| it.silent_ms >= Some(session_ms)).map(|it| it.peer));
     }
 
     /// Whether the symptoms have lasted long enough for a demotion with this impairment.

@@ -45,7 +45,14 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
     while !complaints.is_empty() {
         let rank = |it: &&Observation<'_>| {
             let id = it.broker.broker_id;
-            let peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
+            let mut peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
+            // Otherwise, a follower that can fetch from no broker gets each new leader demoted.
+            if complaints.iter().any(|it| it.other == id && it.symptom.cause == DemotionCause::BrokenLink) {
+                let is_demoted = |id: &&BrokerId| {
+                    all.iter().any(|it| it.broker.broker_id == **id && it.broker.demotion.is_some())
+                };
+                peers.extend(it.silent_leaders.iter().filter(is_demoted).copied());
+            }
             // Nothing can complain about a broker without leaders, and its demotion moves none.
             let is_suspect = complaints.iter().any(|it| it.suspect == id);
             (peers.len(), it.broker.demotion.is_some(), !it.leads, is_suspect)

@@ -4,7 +4,10 @@
 //! better. An overloaded cluster therefore has no symptoms. If no peer has a similar load, the
 //! floors for disks and links rise in proportion.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use common::{Broker, BrokerId, DemotionCause};
 
@@ -33,6 +36,8 @@ pub(super) struct Observation<'a> {
     pub(super) broker: &'a Broker,
     pub(super) report: &'a HealthReport,
     pub(super) listeners: &'a [ListenerProbe],
+    /// The leaders from which it could not fetch. Their demotions end its complaints about them.
+    pub(super) silent_leaders: &'a BTreeSet<BrokerId>,
     /// Whether it leads any partition.
     pub(super) leads: bool,
     pub(super) age_ms: u64,

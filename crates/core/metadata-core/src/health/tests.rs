@@ -186,6 +186,18 @@ fn the_broker_that_most_broken_links_have_in_common_is_demoted() {
 }
 
 #[test]
+fn a_follower_that_cannot_fetch_from_the_next_leader_either_is_demoted() {
+    let silent = |peer| vec![LinkReport { silent_ms: Some(3_000), ..link(peer) }];
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(2).links = silent(0);
+    assert_eq!(cluster.run(1_000), [(0, DemotionCause::BrokenLink)]);
+    cluster.report(2).links.clear();
+    cluster.run(3_000);
+    cluster.report(2).links = silent(1);
+    assert_eq!(cluster.run(3_000), [(2, DemotionCause::CannotFetch)]);
+}
+
+#[test]
 fn a_higher_load_explains_lost_packets_and_a_stall_only_in_proportion() {
     for (load, is_demoted) in [(8, true), (80, false)] {
         let mut lossy = healthy();
