@@ -351,9 +351,11 @@ impl Tls {
         match self.connect_encrypted(socket, host).await {
             Ok(stream) => Ok(Stream::Tls(Box::new(stream))),
             Err(error) if self.mode == SecurityMode::Optional && has_no_tls(&error) => {
+                // A stopping peer also ends the handshake, but accepts no second connection.
+                let socket = open(host, port).await?;
                 tracing::info!(event = "tls.plain_peer", host, port, "the peer does not accept TLS yet");
                 self.remember_plain(host, port);
-                Ok(Stream::Plain(open(host, port).await?))
+                Ok(Stream::Plain(socket))
             }
             Err(error) => Err(io::Error::new(error.kind(), HandshakeError(error))),
         }
