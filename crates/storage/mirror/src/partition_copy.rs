@@ -216,6 +216,11 @@ impl PartitionImport {
         if removed.is_empty() {
             return Ok(records);
         }
+        tracing::warn!(
+            event = "mirror.transactions_aborted", topic = %self.topic, partition = %self.partition.partition,
+            "the source no longer has the records of {} before offset {}; the copy treats them as aborted",
+            common::text::count(removed.len(), "transaction"), self.end,
+        );
         abort_transactions(removed, self.end, &records)
             .map_err(|reason| CopyError::Permanent(diverged(&reason)))
     }
