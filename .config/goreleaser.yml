@@ -61,6 +61,11 @@ nfpms:
         type: config
       - src: deploy/package/three-machines.json
         dst: /usr/share/doc/dmq/examples/three-machines.json
+      - src: deploy/grafana
+        dst: /usr/share/doc/dmq/grafana
+        type: tree
+      - src: docs/operate/runbooks.md
+        dst: /usr/share/doc/dmq/runbooks.md
       - src: LICENSE
         dst: /usr/share/doc/dmq/copyright
       - src: CHANGELOG.md
