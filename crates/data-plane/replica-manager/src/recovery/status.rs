@@ -22,9 +22,9 @@ impl RecoveryStatus {
     pub(super) fn set_unsure_leaders(&self, waiting: &[String]) {
         let problem = waiting.first().map(|example| {
             format!(
-                "{} partitions are unavailable until their logs are compared with another replica, because \
-                 no clean shutdown proves that they are complete; for example, {example}",
-                waiting.len()
+                "this broker serves no clients of {} until it has compared the records with another \
+                 replica, because no clean shutdown proves that it has them all; for example, {example}",
+                common::text::count(waiting.len(), "partition")
             )
         });
         let mut reported = abort_if_poisoned(self.unsure_leaders.lock());
