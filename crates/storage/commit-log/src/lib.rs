@@ -44,7 +44,7 @@ pub use log::{
     Origin, ProducerSnapshot, ReadPlan, ReadResult, RebuiltIndex, RecoveryReport, RejectedBatch,
     ReplicaError, RetentionOptions, ScrubJob, ScrubResult, StoredBatch, SwapJob, TimestampMatch,
     TimestampQuery, TimestampSpec, TransactionGuard, TransactionMarker, WriteJob, WriteResult,
-    WriteTimeLookup, WriteTimes, detach_batch,
+    WriteTimeLookup, WriteTimes, detach_batch, has_timestamps,
 };
 pub use open_files::{OPEN_FILES_DEFAULT, OpenFiles};
 pub use options::{FlushPolicy, LogOptions};

@@ -56,7 +56,8 @@ pub struct TierObject {
     /// The size of all batches.
     pub data_bytes: u64,
     pub bytes: u64,
-    /// The largest timestamp of all records, in ms since 1970.
+    /// The largest timestamp of all records, in ms since 1970. For a record without one,
+    /// `written_ms` counts.
     pub max_timestamp_ms: i64,
     /// The time when the object was written, in ms since 1970.
     pub written_ms: i64,

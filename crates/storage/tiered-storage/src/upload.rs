@@ -29,6 +29,8 @@ const PAUSE_FACTOR: u32 = 4;
 pub(crate) struct ObjectUpload {
     pub(crate) builder: LogObjectBuilder,
     pub(crate) writer: ObjectWriter,
+    /// Whether all records so far have a timestamp.
+    pub(crate) has_timestamps: bool,
 }
 
 impl ObjectUpload {
@@ -52,6 +54,7 @@ impl ObjectUpload {
         for batch in Batch::all(&batches) {
             let batch = batch.map_err(|error| TierError::Log(error.to_string()))?;
             self.builder.push(&batch).map_err(|error| TierError::Log(error.to_string()))?;
+            self.has_timestamps = self.has_timestamps && commit_log::has_timestamps(&batch);
         }
         while !batches.is_empty() {
             let started = Instant::now();

@@ -371,16 +371,8 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             footer_crc32c: None,
         };
         let name = self.partition.log_object(&object);
-        let written = match self.write_batches(&name, start, limit).await {
-            Ok(Some((footer, trailer, bytes))) => {
-                object.footer_crc32c = Some(trailer.crc32c);
-                object.end = footer.end_offset;
-                object.last_epoch = footer.epochs.last().map_or(object.last_epoch, |last| last.leader_epoch);
-                (object.data_bytes, object.bytes) = (footer.data_bytes, bytes);
-                object.max_timestamp_ms =
-                    footer.index.iter().map(|it| it.max_timestamp_ms).max().unwrap_or(-1);
-                self.check_object(&name, &object, &footer).await.map(|()| Some(object))
-            }
+        let written = match self.write_batches(&name, &mut object, limit).await {
+            Ok(Some(footer)) => self.check_object(&name, &object, &footer).await.map(|()| Some(object)),
             Ok(None) => return Ok(None),
             Err(error) => Err(error),
         };
@@ -390,16 +382,17 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         written
     }
 
-    /// Returns the footer, the trailer and the size of the object.
+    /// Writes the content of `object`, completes its description, and returns its footer.
     async fn write_batches(
         &self,
         name: &str,
-        start: Offset,
+        object: &mut TierObject,
         limit: Offset,
-    ) -> Result<Option<(LogObjectFooter, Trailer, u64)>, TierError> {
+    ) -> Result<Option<LogObjectFooter>, TierError> {
+        let start = object.start;
         let builder = LogObjectBuilder::new(start, &[]);
         let writer = self.storage().writer(name);
-        let mut upload = ObjectUpload { builder, writer };
+        let mut upload = ObjectUpload { builder, writer, has_timestamps: true };
         let mut next = start;
         while next < limit && upload.builder.data_bytes() < OBJECT_BYTES {
             let pieces = match self.log.read(next, limit).await {
@@ -412,7 +405,7 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
             }
             next = upload.builder.end_offset();
         }
-        let ObjectUpload { builder, writer } = upload;
+        let ObjectUpload { builder, writer, has_timestamps } = upload;
         if builder.data_bytes() == 0 {
             return Ok(None);
         }
@@ -433,7 +426,14 @@ impl<L: LocalLog, P: PointerStore> TierWriter<L, P> {
         let bytes = footer.data_bytes + encoded.len() as u64;
         let trailer = Trailer::parse(&encoded, bytes).map_err(|error| TierError::damaged(name, error));
         finish(writer, encoded.into()).await?;
-        Ok(Some((footer, trailer?, bytes)))
+        object.footer_crc32c = Some(trailer?.crc32c);
+        object.end = footer.end_offset;
+        object.last_epoch = footer.epochs.last().map_or(object.last_epoch, |last| last.leader_epoch);
+        (object.data_bytes, object.bytes) = (footer.data_bytes, bytes);
+        let timestamps = footer.index.iter().map(|it| it.max_timestamp_ms);
+        let substitute = (!has_timestamps).then_some(object.written_ms);
+        object.max_timestamp_ms = timestamps.chain(substitute).max().unwrap_or(-1);
+        Ok(Some(footer))
     }
 
     /// Reads the whole object, and compares it with the checksums of what was written.

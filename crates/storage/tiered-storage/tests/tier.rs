@@ -469,6 +469,37 @@ async fn reads_of_many_partitions_use_limited_memory() {
     assert_eq!(unread.len(), 0, "each partition gets its turn");
 }
 
+/// A log with one batch, whose records have these timestamps.
+struct TimestampLog([i64; 3]);
+
+impl LocalLog for TimestampLog {
+    async fn read(&self, _: Offset, _: Offset) -> Result<Vec<Bytes>, TierError> {
+        let mut builder = BatchBuilder::default().leader_epoch(LeaderEpoch(1));
+        for timestamp_ms in self.0 {
+            builder.record(timestamp_ms, None, Some(b"value"));
+        }
+        Ok(vec![builder.build(Offset(0)).unwrap().into()])
+    }
+
+    fn aborted(&self, _: &Range<Offset>) -> Result<Vec<AbortedTransaction>, TierError> {
+        Ok(Vec::new())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_record_does_not_expire_those_without_a_timestamp() {
+    let retention = TierRetention { max_age_ms: Some(2_000), max_bytes: None, local_bytes: 0 };
+    for (timestamp_ms, is_old) in [(900, true), (0, false), (-1, false)] {
+        let fixture = Fixture::new();
+        let Writer { topic, partition, leader_epoch, pointer, reader, pointers, .. } = fixture.elect();
+        let log = TimestampLog([1_000, timestamp_ms, 1_000]);
+        let mut writer = TierWriter { topic, partition, leader_epoch, pointer, reader, log, pointers };
+        writer.copy(Offset(0), Offset(3), 5_000).await.unwrap();
+        assert_eq!(writer.expire(&retention, 6_000).await, Ok(is_old), "{timestamp_ms}");
+        assert_eq!(writer.expire(&retention, 7_001).await, Ok(!is_old), "{timestamp_ms}");
+    }
+}
+
 /// A log that has only these offsets, with one record per batch.
 struct SparseLog(&'static [i64]);
 

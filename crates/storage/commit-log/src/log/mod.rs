@@ -70,7 +70,9 @@ pub use producer_snapshot::ProducerSnapshot;
 pub use read::{FileRange, ReadPlan, ReadResult, TimestampMatch, TimestampQuery, TimestampSpec};
 pub use recovery_point::{CheckpointJob, CheckpointResult};
 pub use repair::{FillError, FillJob, FilledRange};
-pub use retention::{AgeCheck, AgeCheckResult, RetentionOptions, WriteTimeLookup, WriteTimes};
+pub use retention::{
+    AgeCheck, AgeCheckResult, RetentionOptions, WriteTimeLookup, WriteTimes, has_timestamps,
+};
 pub use scrub::{ScrubJob, ScrubResult};
 pub(crate) use segment_marks::MARK_SUFFIX;
 pub use segment_swap::SwapJob;

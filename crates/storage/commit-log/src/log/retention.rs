@@ -167,6 +167,12 @@ impl AgeCheck {
 /// The lowest plausible timestamp. Clients that do not set one send -1 or 0.
 const FIRST_PLAUSIBLE_MS: i64 = 1;
 
+/// Whether each record of a batch has a plausible timestamp. Otherwise, its age counts from its
+/// write. Decompresses the batch.
+pub fn has_timestamps(batch: &Batch<'_>) -> bool {
+    has_expired(batch, i64::MAX)
+}
+
 /// Whether all records of a batch have a plausible timestamp before `since_ms`.
 fn has_expired(batch: &Batch<'_>, since_ms: i64) -> bool {
     let header = batch.header();
