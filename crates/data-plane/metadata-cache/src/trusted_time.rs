@@ -7,7 +7,7 @@
 //! Another pause follows the correction of a clock that was behind. Producers that share the clock
 //! have written records that now seem old.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use metadata_client::quorum_clock::DIFFERENCE_MAX_MS;
 use runtime::{atomic_file, blocking};
@@ -15,10 +15,9 @@ use runtime::{atomic_file, blocking};
 /// A longer outage counts as a jump of the clock.
 const OUTAGE_MAX_MS: i64 = 3_600_000;
 
-/// The stored time is at most this old while the clock is confirmed.
-const STORE_INTERVAL_MS: u64 = 300_000;
+/// A stored time lags behind its latest update by at most this much.
+pub(crate) const STORE_INTERVAL_MS: u64 = 300_000;
 
-const FILE_NAME: &str = "last-time";
 const FORMAT_VERSION: u32 = 1;
 
 /// The reason for a pause that has not ended. It is stored with the time, so that a restart does
@@ -88,7 +87,7 @@ impl TrustedTime {
     }
 }
 
-/// The file with the last confirmed time, in ms since 1970.
+/// A file with a time in ms since 1970.
 #[derive(Debug)]
 pub(crate) struct TimeFile {
     path: PathBuf,
@@ -96,12 +95,12 @@ pub(crate) struct TimeFile {
 }
 
 impl TimeFile {
-    pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { path: data_dir.join(FILE_NAME), written: None }
+    pub(crate) fn new(path: PathBuf) -> Self {
+        Self { path, written: None }
     }
 
-    /// Returns the time and the pause, or `None` for a new data directory.
-    /// A damaged file counts as very old.
+    /// Returns the time and the pause, or `None` if none was stored.
+    /// A damaged file has the time 0.
     pub(crate) async fn read(&self) -> Option<(i64, Option<ClockPause>)> {
         let path = self.path.clone();
         match blocking::run(move || atomic_file::read(&path, FORMAT_VERSION)).await {
@@ -113,7 +112,7 @@ impl TimeFile {
                 Some((stored_ms.parse().unwrap_or(0).max(0), pause))
             }
             Err(error) => {
-                tracing::warn!(event = "clock.not_read", "{error}; assuming a long outage");
+                tracing::warn!(event = "clock.not_read", "{error}; deletions by age can be late");
                 Some((0, None))
             }
         }

@@ -31,7 +31,7 @@ use settings::broker_config::CLOCK_JUMP_PAUSE_MS;
 use crate::{
     broker_config::LiveConfig,
     peer_time::{PeerClocks, PeerTime},
-    trusted_time::{TimeFile, TrustedTime},
+    trusted_time::{STORE_INTERVAL_MS, TimeFile, TrustedTime},
 };
 
 /// The time between two checks of the local clocks.
@@ -104,6 +104,11 @@ impl ClockState {
         matches!(self, Self::Disputed | Self::Differs(_) | Self::Jumped(_) | Self::Corrected)
     }
 
+    /// Whether files can get, or have just got, modification times that are too early.
+    fn may_be_behind(self) -> bool {
+        matches!(self, Self::Disputed | Self::Differs(..0) | Self::Jumped(..0) | Self::Corrected)
+    }
+
     /// Describes the state in a sentence.
     pub fn describe(self) -> String {
         const PAUSED: &str = "nothing is deleted or rejected by time";
@@ -150,6 +155,7 @@ struct Shared {
     trusted_offset_ms: AtomicI64,
     /// A copy of [`TrustedTime::was_behind`].
     was_behind: AtomicBool,
+    last_behind_ms: AtomicI64,
 }
 
 impl WallClock {
@@ -159,6 +165,7 @@ impl WallClock {
             controllers: QuorumClock::new(monotonic),
             trusted_offset_ms: AtomicI64::new(UNKNOWN),
             was_behind: AtomicBool::new(false),
+            last_behind_ms: AtomicI64::new(0),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -185,6 +192,12 @@ impl WallClock {
     /// Returns the last accepted time, continued on the monotonic clock, in ms since 1970.
     pub fn trusted_ms(&self) -> Option<i64> {
         self.trusted_at(self.monotonic_ms())
+    }
+
+    /// Returns the last time at which this machine's clock may have been behind, also in an earlier
+    /// process. It is in ms since 1970, 0 if there is none, and never in the future.
+    pub fn last_behind_ms(&self) -> i64 {
+        self.shared.last_behind_ms.load(Ordering::Relaxed).min(self.now().ms)
     }
 
     fn trusted_at(&self, monotonic_ms: i64) -> Option<i64> {
@@ -265,12 +278,12 @@ impl WallClock {
         peers: PeerClocks,
         data_dir: &Path,
     ) {
-        let file = TimeFile::new(data_dir);
+        let files = ["last-time", "last-behind"].map(|name| TimeFile::new(data_dir.join(name)));
         let clock = self.clone();
         let http = http.clone();
         let nodes = nodes.to_vec();
         tasks.spawn(TaskKind::Background, "wall-clock", move |stop| async move {
-            clock.run(&stop, &http, &nodes, &config, &peers, file).await;
+            clock.run(&stop, &http, &nodes, &config, &peers, files).await;
         });
     }
 
@@ -281,8 +294,18 @@ impl WallClock {
         nodes: &[String],
         config: &LiveConfig,
         peers: &PeerClocks,
-        mut file: TimeFile,
+        [mut file, mut behind_file]: [TimeFile; 2],
     ) {
+        if let Some((mut ms, _)) = behind_file.read().await {
+            // The file is damaged, so the clock may have been behind until now.
+            if ms == 0 {
+                ms = clock::timestamp_ms();
+                behind_file.update(ms, None).await;
+            }
+            self.shared
+                .last_behind_ms
+                .store(ms.saturating_add_unsigned(STORE_INTERVAL_MS), Ordering::Relaxed);
+        }
         let stored = file.read().await.map(|(stored_ms, pause)| (stored_ms - self.monotonic_ms(), pause));
         let mut trusted = stored.map(|(offset_ms, pause)| TrustedTime::after_restart(offset_ms, pause));
         // Clients can write before the controllers have responded.
@@ -321,6 +344,13 @@ impl WallClock {
             }
             if has_responses && self.state() != ClockState::Unknown {
                 self.report(&mut was_confirmed);
+            }
+            if self.state().may_be_behind() {
+                let now_ms = self.now().ms;
+                let before_ms = self.shared.last_behind_ms.fetch_max(now_ms, Ordering::Relaxed);
+                if now_ms > before_ms {
+                    behind_file.update(now_ms, None).await;
+                }
             }
             if let Some(now_ms) = self.now().confirmed_ms() {
                 file.update(now_ms, None).await;

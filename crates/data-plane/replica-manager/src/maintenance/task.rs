@@ -59,8 +59,6 @@ pub(crate) struct MaintenanceTask {
     partitions: Partitions,
     services: Arc<Services>,
     high_watermarks: HighWatermarks,
-    /// Whether the wall clock was not confirmed in the last round.
-    clock_was_unconfirmed: bool,
     retention_at: Instant,
     /// The partitions that the latest retention check has not reached. Among many partitions, it
     /// reaches the idle ones with the sweep.
@@ -88,7 +86,6 @@ impl MaintenanceTask {
         Self {
             partitions: partitions.clone(),
             high_watermarks,
-            clock_was_unconfirmed: true,
             retention_at: Instant::now() + services.settings.retention_check_interval,
             services,
             unchecked: BTreeSet::new(),
@@ -206,15 +203,12 @@ impl MaintenanceTask {
     }
 
     fn run_round(mut self, retain: bool) -> Self {
-        let now_ms = self.services.now().wall.confirmed_ms();
-        let clock_corrected_ms = now_ms.filter(|_| self.clock_was_unconfirmed);
-        self.clock_was_unconfirmed = now_ms.is_none();
         if retain {
             self.unchecked.extend(self.partitions.ids());
             self.partitions.tiers().prune();
         }
         let has_few = self.partitions.count() <= FEW_PARTITIONS;
-        let ids = self.select((retain && has_few) || clock_corrected_ms.is_some());
+        let ids = self.select(retain && has_few);
         self.writing.retain(|_, round| self.rounds.wrapping_sub(*round) <= WRITING_ROUNDS);
         let count = self.partitions.count();
         let writers = self.writing.len();
@@ -223,13 +217,6 @@ impl MaintenanceTask {
             let is_unchecked = self.unchecked.remove(&id);
             let Some(partition) = self.find(id) else { continue };
             partition.run_periodic(self.tail_bytes(id, count, writers));
-            if let Some(now_ms) = clock_corrected_ms {
-                partition.run_or_defer(&mut partition.lock(), move |_, state| {
-                    if let Ok(running) = state.running() {
-                        running.log.clock_corrected(now_ms);
-                    }
-                });
-            }
             if is_unchecked || partition.peek().has_deleted_records() {
                 self.partitions.cleaner().run_retention_passes(&partition);
             }

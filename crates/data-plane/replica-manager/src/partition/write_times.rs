@@ -23,7 +23,7 @@ impl Partition {
 
     /// Blocks if there is a [plan](Self::plan_write_times).
     pub(crate) fn load_write_times(&self) {
-        match self.plan_write_times().map(WriteTimeLookup::run) {
+        match self.plan_write_times().map(|lookup| lookup.run(self.services.wall_clock().last_behind_ms())) {
             Some(Ok(times)) => {
                 if let Ok(running) = self.peek().running() {
                     running.log.set_write_times(times);

@@ -1,6 +1,10 @@
 //! Wrong clocks and wrong timestamps: nothing is deleted too early, and nothing is kept forever.
 
-use std::{process::Command, time::Duration};
+use std::{
+    fs::File,
+    process::Command,
+    time::{Duration, SystemTime},
+};
 
 use bytes::Bytes;
 use common::{Offset, PartitionId};
@@ -232,4 +236,43 @@ async fn a_wrong_clock_deletes_and_rejects_nothing() {
     }
     assert_eq!(rest.first_offset("orders").await, Some(0), "after a jump by 8 days");
     assert_eq!(rest.committed_offset("nightly-job").await, Some(2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restart_does_not_forget_that_the_clock_was_behind() {
+    let (mut cluster, rest) = start().await;
+    for (name, settings) in [("orders", [("retention.ms", WEEK_MS)]), ("by-size", [("retention.bytes", "0")])]
+    {
+        cluster.client().call(&api::create_topic(&topic(name, &settings))).await.unwrap();
+    }
+    let clock = SkewedClock::new(cluster.directory().join("clock")).unwrap();
+    clock.set("-10d").unwrap();
+    cluster.terminate("broker-101").await;
+    let process = cluster.local().process_mut("broker-101").unwrap();
+    for (name, value) in clock.variables() {
+        process.set_variable(name, value);
+    }
+    cluster.restart("broker-101").await;
+    cluster.wait_until_ready().await;
+    wait_until("the broker reports its clock", DEADLINE, async || rest.wrong_clock().await.is_some()).await;
+    let port = cluster.config().brokers[0].kafka_port.unwrap();
+    let kafka = KafkaCluster::new([Address::new("127.0.0.1", port)], ClusterOptions::default());
+    produce(&kafka, "orders", batch_with_header_time(1, &[-1], -1)).await;
+    wait_for_retention(&rest).await;
+    cluster.terminate("broker-101").await;
+
+    // The kernel's clock is not skewed, so the file needs the time that it would have got.
+    let segment = cluster.directory().join("broker-101/orders-0/00000000000000000000.log");
+    let segment = File::options().append(true).open(segment).unwrap();
+    segment.set_modified(SystemTime::now() - Duration::from_hours(10 * 24)).unwrap();
+    clock.set("+0").unwrap();
+    cluster.restart("broker-101").await;
+    cluster.wait_until_ready().await;
+    // This deletion shows that the clock is confirmed.
+    cluster.client().call(&api::create_topic(&topic("by-age", &[("retention.ms", "1")]))).await.unwrap();
+    rest.write("by-age", None).await;
+    wait_until("old records are deleted", DEADLINE, async || rest.first_offset("by-age").await == Some(1))
+        .await;
+    wait_for_retention(&rest).await;
+    assert_eq!(rest.first_offset("orders").await, Some(0));
 }

@@ -758,7 +758,7 @@ impl LogRecovery {
             compaction: CompactionState::new(stored.cleaned, end),
             swap: None,
             idle: (end, None),
-            ages: SegmentAges::new(end),
+            ages: SegmentAges::default(),
             stored_batch: std::sync::Weak::new(),
             producers_expired_ms: None,
             deleted: DeletedFiles::default(),

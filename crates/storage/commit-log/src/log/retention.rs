@@ -47,24 +47,12 @@ pub struct RetentionOptions {
 }
 
 /// Information about the age of segments that their indexes do not contain.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct SegmentAges {
-    /// The log end offset when the log was opened. Records below it were written by earlier
-    /// processes.
-    opened_at: Offset,
-    /// The time since which the wall clock has been correct, in Unix ms. Files that this process
-    /// wrote earlier have a wrong modification time.
-    clock_right_since_ms: i64,
     /// The result of the last [`AgeCheck`].
     checked: Option<AgeCheckResult>,
     /// The result of the last [`WriteTimeLookup`].
     written: WriteTimes,
-}
-
-impl SegmentAges {
-    pub(super) fn new(opened_at: Offset) -> Self {
-        Self { opened_at, clock_right_since_ms: 0, checked: None, written: WriteTimes::default() }
-    }
 }
 
 /// Reads the modification times of segments, without access to the log.
@@ -88,12 +76,14 @@ impl WriteTimes {
 }
 
 impl WriteTimeLookup {
-    /// Reads the times. Pass them to [`Log::set_write_times`].
-    pub fn run(self) -> Result<WriteTimes, LogError> {
+    /// Reads the times. Pass them to [`Log::set_write_times`]. `clock_behind_ms` is the last time
+    /// at which the wall clock was behind. Any earlier modification time may be wrong, and is
+    /// replaced with it.
+    pub fn run(self, clock_behind_ms: i64) -> Result<WriteTimes, LogError> {
         let Self { files, mut known, unknown } = self;
         for (listed, path) in unknown {
             match files.disk().written_ms(&path) {
-                Ok(written_ms) => known.0.push((listed, written_ms)),
+                Ok(written_ms) => known.0.push((listed, written_ms.map(|ms| ms.max(clock_behind_ms)))),
                 // The segment was deleted or replaced meanwhile.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 Err(error) => {
@@ -255,7 +245,7 @@ impl Log {
             .zip(now_ms)
             .and_then(|(age_ms, now_ms)| self.plan_write_times(age_ms, now_ms))
         {
-            self.set_write_times(lookup.run()?);
+            self.set_write_times(lookup.run(0)?);
         }
         if let Some(job) = self.plan_retention(retention, now_ms, high_watermark)? {
             job.run()?;
@@ -297,12 +287,6 @@ impl Log {
         self.ages.checked = Some(checked);
     }
 
-    /// Notes that the wall clock was wrong until `now_ms`. Earlier writes of this process count as
-    /// if they had happened now.
-    pub fn clock_corrected(&mut self, now_ms: i64) {
-        self.ages.clock_right_since_ms = now_ms;
-    }
-
     /// Returns the number of expired segments at the start of the log.
     fn expired(&self, retention: &RetentionOptions, now_ms: Option<i64>, high_watermark: Offset) -> usize {
         let mut bytes = self.size_bytes();
@@ -336,9 +320,6 @@ impl Log {
             return Expiry::Kept;
         }
         let written_ms = match self.ages.written.find(segment) {
-            Some(&(_, Some(ms))) if segment.end > self.ages.opened_at => {
-                ms.max(self.ages.clock_right_since_ms)
-            }
             Some(&(_, Some(ms))) => ms,
             Some((_, None)) if has_time => return Expiry::Expired,
             _ => return Expiry::Kept,

@@ -51,7 +51,7 @@ fn is_deleted_after(log: &mut Log, days: i64) -> bool {
     let now_ms = now_ms() + days * DAY;
     if let Some(lookup) = log.plan_write_times(7 * DAY, now_ms) {
         assert_eq!(log.expired_end(&WEEK, Some(now_ms), log.log_end()), Offset(0), "the age is unknown");
-        log.set_write_times(lookup.run().unwrap());
+        log.set_write_times(lookup.run(0).unwrap());
     }
     if let Some(check) = log.plan_age_check(&WEEK, now_ms) {
         log.complete_age_check(check.run().unwrap());
@@ -92,7 +92,8 @@ fn write_with_a_wrong_clock_counts_from_its_correction() {
     let mut log = log_with(dir.path(), &[-1], -1);
     let segment = File::options().append(true).open(log.segments[0].log_path()).unwrap();
     segment.set_modified(SystemTime::now() - Duration::from_secs(30 * 86_400)).unwrap();
-    log.clock_corrected(now_ms());
+    let lookup = log.plan_write_times(7 * DAY, now_ms()).unwrap();
+    log.set_write_times(lookup.run(now_ms()).unwrap());
     assert!(!is_deleted_after(&mut log, 6));
     assert!(is_deleted_after(&mut log, 8));
 }
