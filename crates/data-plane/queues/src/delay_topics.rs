@@ -63,8 +63,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// How long to wait before retrying when the memory limit for jobs is reached.
-const MEMORY_PAUSE: Duration = Duration::from_secs(5);
+/// How long to wait before retrying when the memory or the disk for jobs is full.
+const FULL_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long a read waits for new records.
 const READ_WAIT: Duration = Duration::from_secs(20);
@@ -234,8 +234,8 @@ impl Delivery {
             let topic = &self.topic.name;
             tracing::warn!(event = "jobs.delay_topic", %topic, partition, "cannot read a delay topic: {problem}");
             // A refused page has still written its large records to the log.
-            let is_full = problem.code == ErrorCode::Overloaded;
-            sleep(if is_full { MEMORY_PAUSE } else { RETRY_PAUSE }).await;
+            let is_full = matches!(problem.code, ErrorCode::Overloaded | ErrorCode::StorageUnavailable);
+            sleep(if is_full { FULL_PAUSE } else { RETRY_PAUSE }).await;
         }
     }
 
@@ -434,9 +434,7 @@ impl Delivery {
         for key in [QuotaKey::ConsumerByteRate, QuotaKey::ProducerByteRate] {
             owners::charge(&self.service.quotas, self.topic.owner.as_deref(), key, body.len());
         }
-        let queue = self.topic.name.as_str();
-        let body = self.service.queues.store_body(queue, body).await;
-        let body = body.map_err(|error| problems::unavailable(queue, error))?;
+        let body = self.service.queues.store_body(self.topic.name.as_str(), body).await?;
         Ok(NewJob {
             id: id.into(),
             body,
@@ -493,7 +491,7 @@ impl Delivery {
         let _turn = if bytes > SMALL_BYTES as u64 {
             let turns = &self.service.delay_turns.deliveries;
             let owner = self.pool_owner();
-            let Ok(turn) = timeout(MEMORY_PAUSE, turns.take(&owner)).await else {
+            let Ok(turn) = timeout(FULL_PAUSE, turns.take(&owner)).await else {
                 return due.extend_lease().await;
             };
             Some(turn)

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use crate::{
     QueueService,
     api::convert::{job_status, new_job},
-    problems::{check_id, from_jobs_error, invalid, unavailable},
+    problems::{check_id, from_jobs_error, invalid},
     requests,
 };
 
@@ -123,8 +123,7 @@ async fn store(
 ) -> Result<state::NewJob, Problem> {
     // Invalid options are rejected before the body uses disk space.
     let job = new_job(id, state::JobBody::Inline(Bytes::new()), options)?;
-    let body = service.queues.store_body(queue.as_str(), body).await;
-    Ok(state::NewJob { body: body.map_err(|error| unavailable(queue.as_str(), error))?, ..job })
+    Ok(state::NewJob { body: service.queues.store_body(queue.as_str(), body).await?, ..job })
 }
 
 /// Enqueues a job whose body can have any type.

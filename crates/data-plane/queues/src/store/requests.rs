@@ -6,12 +6,13 @@ use access::WorkOwner;
 use bytes::Bytes;
 use common::{PartitionId, pool::Pool, topic_name::JOBS_TOPIC};
 use coordinator_runtime::{CoordinatorError, CoordinatorTopic, Host, Inputs, TopicOptions, memory};
+use http_api::{ErrorCode, Problem};
 use jobs::{BeginUpload, Call, JobBody, OwnerRules, StoredBody};
 use metadata_cache::{
     broker_config::{BrokerConfig, LiveConfig},
     image::SharedImage,
 };
-use replica_manager::Partitions;
+use replica_manager::{Partitions, disk_space};
 use runtime::{Tasks, budget::PoolCollector, connections::current_client, memory::MemoryShare};
 use uuid::Uuid;
 
@@ -19,6 +20,7 @@ use super::{
     bodies::{self, CHUNK_BYTES, INLINE_BYTES_MAX},
     machine::JobMachine,
 };
+use crate::problems;
 
 /// The number of partitions of `__jobs`. All jobs of a queue are in one partition.
 const JOBS_PARTITIONS: i32 = 12;
@@ -122,18 +124,25 @@ impl JobQueues {
 
     /// Prepares the body of a new job. Large bodies are stored before this returns. A stored body
     /// that no job refers to is removed later.
-    pub async fn store_body(&self, queue: &str, body: Bytes) -> Result<JobBody, CoordinatorError> {
+    ///
+    /// # Errors
+    /// Returns `STORAGE_UNAVAILABLE` if the disk is full, or the problem of an unavailable owner.
+    pub async fn store_body(&self, queue: &str, body: Bytes) -> Result<JobBody, Problem> {
+        let unavailable = |error| problems::unavailable(queue, error);
+        let partition = self.host.partition_of(queue).and_then(|id| self.host.partition(id));
+        let partition = partition.map_err(unavailable)?;
+        disk_space::admit_client_data(&partition, body.len()).map_err(|error| {
+            Problem::new(ErrorCode::StorageUnavailable, format!("queue `{queue}`: {error}"))
+        })?;
         if body.len() <= INLINE_BYTES_MAX {
             // The request buffer can be much larger than the body, and would otherwise stay in
             // memory.
             return Ok(JobBody::Inline(Bytes::copy_from_slice(&body)));
         }
-        let partition = self.host.partition_of(queue)?;
         let upload = Uuid::new_v4();
         let chunks = u32::try_from(body.len().div_ceil(CHUNK_BYTES)).unwrap_or(u32::MAX);
-        self.call(queue, BeginUpload { upload, chunks }).await?;
-        let partition = self.host.partition(partition)?;
-        Ok(JobBody::Stored(bodies::write(&partition, upload, &body).await?))
+        self.call(queue, BeginUpload { upload, chunks }).await.map_err(unavailable)?;
+        bodies::write(&partition, upload, &body).await.map(JobBody::Stored).map_err(unavailable)
     }
 
     /// Reads one chunk of a large body. Returns `None` if the job has ended.

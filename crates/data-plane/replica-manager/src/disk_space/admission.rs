@@ -7,7 +7,7 @@ use std::{
 };
 
 use commit_log::Log;
-use common::TopicName;
+use common::{TopicName, topic_name::JOBS_TOPIC};
 use record_batch::Batch;
 use replica::LeaderResponse;
 
@@ -91,9 +91,23 @@ pub(crate) fn must_stay_out(partition: &Partition) -> bool {
 fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) -> Result<(), SpaceRefusal> {
     partition.disk().appended_bytes.fetch_add(bytes as u64, Relaxed);
     match partition.services.disks.of(log.dir()).map(|disk| disk.admit(bytes, access)) {
-        Some(Err(refusal)) if !partition.name().topic.is_internal() => Err(refusal),
+        Some(Err(refusal)) if !may_use_reserve(&partition.name().topic) => Err(refusal),
         _ => Ok(()),
     }
+}
+
+/// Consumers need the internal topics to finish records that can then be deleted. Only the bodies
+/// of jobs can make one of them grow without a limit.
+fn may_use_reserve(topic: &TopicName) -> bool {
+    topic.is_internal() && topic.as_str() != JOBS_TOPIC
+}
+
+/// Admits `bytes` of a client's data, which the leader's broker will append itself.
+///
+/// # Errors
+/// Returns [`PartitionError::NothingAppended`] if the disk would refuse a producer.
+pub fn admit_client_data(partition: &Partition, bytes: usize) -> Result<(), PartitionError> {
+    partition.peek().running().map_or(Ok(()), |running| admit_produced(partition, &running.log, bytes))
 }
 
 /// Whether the disk of this replica would accept producers if the replica were the leader.

@@ -25,7 +25,7 @@ mod tests;
 mod trend;
 mod withdrawals;
 
-pub use admission::accepts_producers;
+pub use admission::{accepts_producers, admit_client_data};
 pub use health::{check_disks, check_forecast, describe_disks, total_space};
 pub(crate) use monitor::confirm_shortage;
 pub use monitor::{release_ballast_if_needed, start};

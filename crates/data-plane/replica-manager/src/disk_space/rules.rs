@@ -7,7 +7,8 @@
 //! | half of the reserve | all followers are refused |
 //! | half of the ballast | the ballast is released |
 //!
-//! Internal topics, transaction markers and deletions are never refused.
+//! Transaction markers, deletions and internal topics are never refused, except for new jobs and
+//! the followers of their topic.
 
 use super::sample::DiskSpace;
 

@@ -126,6 +126,31 @@ async fn replicas_that_fill_together_commit_and_are_freed_by_each_command_as_roo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn jobs_leave_the_reserve_to_workers_and_deletions_as_root() {
+    let directory = tempfile::tempdir().unwrap();
+    let volume = SmallVolume::mount(directory.path(), DISK_BYTES).unwrap();
+    let cluster = TestCluster::on_one_disk(directory.path(), volume.path()).await;
+    cluster.create("big", &[101], 1).await;
+    cluster.records.write("big", &mut WrittenRecords::default(), 200).await.unwrap();
+    let queue = format!("{}/api/v1/queues/mail", cluster.local.config().brokers[0].url);
+    let mut number = 0;
+    eventually("a job is refused", 2 * DEADLINE, async || {
+        number += 1;
+        let request =
+            cluster.http.put(format!("{queue}/jobs/{number}?create=true")).body(vec![b'x'; 1 << 20]);
+        let response = request.send().await.unwrap().text().await.unwrap();
+        if response.contains("is full; lower") { Ok(()) } else { Err(response) }
+    })
+    .await;
+    let taken = cluster.http.post(format!("{queue}/take")).body("{}").send().await.unwrap();
+    let taken: serde_json::Value = taken.json().await.unwrap();
+    assert!(taken["jobs"][0].is_object(), "{taken}");
+    eventually(TRIM, DEADLINE, async || cluster.dmq(TRIM)).await;
+    let log = cluster.local.process("broker-101").unwrap().log_tail(usize::MAX);
+    assert!(!log.contains("No space left") && !log.contains("released the ballast"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_are_deleted_after_another_program_took_the_last_byte_as_root() {
     for is_stopped in [false, true] {
         let directory = tempfile::tempdir().unwrap();
