@@ -12,6 +12,7 @@ use http_server::{JsonBody, OptionalJsonBody};
 
 use super::{
     api::Api,
+    broker_confirmation::announce_voters,
     params::PathParams,
     problem_response::{ApiResult, ProblemResponse},
     proposer::RequireLeader,
@@ -44,6 +45,7 @@ pub(super) async fn remove(
     _leader: RequireLeader,
     PathParams(id): PathParams<NodeId>,
 ) -> ApiResult<Json<MembersResponse>> {
+    announce_voters(&api).await;
     let removed = api.consensus.remove_member(id).await;
     let status = removed.map_err(|error| ProblemResponse::from_membership_error(api.node_id, &error))?;
     Ok(Json(MembersResponse { members: members(status) }))
