@@ -357,6 +357,8 @@ impl Budget {
     /// A relative name is searched in each enclosing scope.
     fn resolve(&mut self, scope: &str, type_name: &str) -> Result<(), String> {
         check_length(type_name)?;
+        // A descriptor can contain any text here, and the stored schema prints it.
+        type_name.split('.').filter(|part| !part.is_empty()).try_for_each(check_identifier)?;
         self.spend(1 + scope.matches('.').count() * (256 + scope.len() + type_name.len()) / 1024)
     }
 }

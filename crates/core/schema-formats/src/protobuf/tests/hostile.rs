@@ -34,6 +34,16 @@ fn deep_schemas_are_refused() {
 }
 
 #[test]
+fn a_type_name_in_a_descriptor_cannot_contain_other_text() {
+    let serialized = proto3("message M { M m = 1; }").text(TextForm::Serialized).into_owned();
+    let mut file = FileDescriptorProto::decode(STANDARD.decode(serialized).unwrap().as_slice()).unwrap();
+    for type_name in ["\nM", "bool added = 2; M"] {
+        file.message_type[0].field[0].type_name = Some(type_name.to_owned());
+        assert_refused(&STANDARD.encode(file.encode_to_vec()), "not a valid name");
+    }
+}
+
+#[test]
 fn schemas_that_need_too_much_work_are_refused() {
     let fields = numbered(5000, |n| format!("optional bool f{n} = {n};"));
     assert_refused(
