@@ -65,7 +65,7 @@ pub(crate) fn due_ms(record: &ReadRecord, now_ms: i64) -> Result<i64, String> {
     // A client that subtracts the current time from a past one gets a negative delay.
     let delay_ms =
         number(DELAY_MS, -DELAY_MS_MAX..=DELAY_MS_MAX, "a delay of up to ten years in whole milliseconds");
-    let start_ms = if record.timestamp < 0 { now_ms } else { record.timestamp };
+    let start_ms = if record.timestamp <= 0 { now_ms } else { record.timestamp };
     match (delay_ms, record.headers.iter().find(|header| resembles_time(&header.key))) {
         (Some(delay_ms), _) => Ok(start_ms.saturating_add(delay_ms?)),
         (None, Some(RecordHeader { key, .. })) => Err(format!(
@@ -117,7 +117,9 @@ mod tests {
         assert_eq!(due("[]"), 0);
         let delay = r#"[{"key": "dmq-delay-ms", "value": "500"}]"#;
         assert_eq!(due(delay), 1_500);
-        assert_eq!(due_ms(&ReadRecord { timestamp: -1, ..record(delay) }, 7_000), Ok(7_500));
+        for timestamp in [-1, 0] {
+            assert_eq!(due_ms(&ReadRecord { timestamp, ..record(delay) }, 7_000), Ok(7_500));
+        }
         let both =
             r#"[{"key": "dmq-delay-ms", "value": "5"}, {"key": "dmq-deliver-at", "value": "900000000000"}]"#;
         assert_eq!(due(both), 900_000_000_000);
