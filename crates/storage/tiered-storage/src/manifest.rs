@@ -69,9 +69,9 @@ pub struct TierObject {
 
 impl TierObject {
     /// The time from which the object's age is measured. As for local segments, a missing or future
-    /// timestamp is ignored.
-    fn newest_ms(&self) -> i64 {
-        let is_plausible = (1..=self.written_ms).contains(&self.max_timestamp_ms);
+    /// timestamp is ignored. It can exceed `written_ms` if the broker's clock was behind.
+    fn newest_ms(&self, now_ms: i64) -> i64 {
+        let is_plausible = (1..=now_ms).contains(&self.max_timestamp_ms);
         if is_plausible { self.max_timestamp_ms } else { self.written_ms }
     }
 }
@@ -159,7 +159,7 @@ impl TierManifest {
         let mut left = copied.fold(retention.local_bytes, u64::saturating_add);
         let is_expired = |object: &&TierObject| {
             left = left.saturating_sub(object.data_bytes);
-            let age_ms = now_ms.saturating_sub(object.newest_ms());
+            let age_ms = now_ms.saturating_sub(object.newest_ms(now_ms));
             retention.max_age_ms.is_some_and(|max_age_ms| age_ms > max_age_ms)
                 || retention.max_bytes.is_some_and(|max_bytes| left >= max_bytes)
         };
@@ -228,6 +228,14 @@ mod tests {
         assert_eq!([expired(Some(4_000), None, 0), expired(Some(2_500), None, 0)], [None, Some(20)]);
         assert_eq!([expired(None, Some(300), 0), expired(None, Some(200), 0)], [None, Some(10)]);
         assert_eq!([expired(None, Some(300), 200), expired(None, Some(0), 0)], [Some(20), Some(30)]);
+    }
+
+    #[test]
+    fn a_wrong_time_of_the_upload_expires_no_records() {
+        let manifest = TierManifest::new(vec![TierObject { written_ms: 1_000, ..object(0, 5) }]);
+        let retention = TierRetention { max_age_ms: Some(1_000), max_bytes: None, local_bytes: 0 };
+        assert_eq!(manifest.expired_end(&retention, 5_500), None);
+        assert_eq!(manifest.expired_end(&retention, 6_001), Some(Offset(10)));
     }
 
     #[test]
