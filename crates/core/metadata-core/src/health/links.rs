@@ -45,17 +45,12 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
     while !complaints.is_empty() {
         let rank = |it: &&Observation<'_>| {
             let id = it.broker.broker_id;
-            let mut peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
+            let peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
             // Otherwise, a follower that can fetch from no broker gets each new leader demoted.
-            if complaints.iter().any(|it| it.other == id && it.symptom.cause == DemotionCause::BrokenLink) {
-                let is_demoted = |id: &&BrokerId| {
-                    all.iter().any(|it| it.broker.broker_id == **id && it.broker.demotion.is_some())
-                };
-                peers.extend(it.silent_leaders.iter().filter(is_demoted).copied());
-            }
+            let fails_again = complaints.iter().any(|complaint| is_repeated(all, it, complaint));
             // Nothing can complain about a broker without leaders, and its demotion moves none.
             let is_suspect = complaints.iter().any(|it| it.suspect == id);
-            (peers.len(), it.broker.demotion.is_some(), !it.leads, is_suspect)
+            (peers.len(), fails_again, it.broker.demotion.is_some(), !it.leads, is_suspect)
         };
         let Some(id) = all.iter().max_by_key(rank).map(|it| it.broker.broker_id) else { break };
         let own: Vec<_> = complaints.extract_if(.., |it| it.other_end(id).is_some()).collect();
@@ -73,6 +68,16 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
         }
     }
     found
+}
+
+/// Whether `own` cannot fetch, after it alone has already got another leader demoted for that.
+fn is_repeated(all: &[Observation<'_>], own: &Observation<'_>, complaint: &Complaint) -> bool {
+    complaint.other == own.broker.broker_id
+        && complaint.symptom.cause == DemotionCause::BrokenLink
+        && own.silent_leaders.iter().filter(|leader| **leader != complaint.suspect).any(|leader| {
+            all.iter().any(|it| it.broker.broker_id == *leader && it.broker.demotion.is_some())
+                && all.iter().filter(|it| it.silent_leaders.contains(leader)).count() == 1
+        })
 }
 
 fn complain(

@@ -198,6 +198,22 @@ fn a_follower_that_cannot_fetch_from_the_next_leader_either_is_demoted() {
 }
 
 #[test]
+fn leaders_that_become_unreachable_in_turn_do_not_get_a_follower_demoted() {
+    let silent = |peer| vec![LinkReport { silent_ms: Some(3_000), ..link(peer) }];
+    // Several followers complain about either the first leader or the second one.
+    for (first, second) in [([2, 3].as_slice(), [2].as_slice()), (&[2], &[2, 3])] {
+        let mut cluster = Cluster::new(&["a"; 5]);
+        for (leader, followers) in [(0, first), (1, second)] {
+            followers.iter().for_each(|id| cluster.report(*id).links = silent(leader));
+            cluster.run(3_000);
+            followers.iter().for_each(|id| cluster.report(*id).links.clear());
+        }
+        let demoted = cluster.decisions.iter().filter_map(|(_, id, cause)| Some((*id, (*cause)?)));
+        assert_eq!(demoted.collect::<Vec<_>>(), [0, 1].map(|id| (id, DemotionCause::BrokenLink)));
+    }
+}
+
+#[test]
 fn a_higher_load_explains_lost_packets_and_a_stall_only_in_proportion() {
     for (load, is_demoted) in [(8, true), (80, false)] {
         let mut lossy = healthy();
