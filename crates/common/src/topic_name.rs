@@ -92,6 +92,11 @@ impl TopicName {
         INTERNAL_TOPICS.contains(&self.as_str())
     }
 
+    /// Whether the topic stores payloads of clients, so that they can make it grow without a limit.
+    pub fn stores_payloads(&self) -> bool {
+        !self.is_internal() || self.as_str() == JOBS_TOPIC
+    }
+
     /// Returns the name with `_` in place of each `.`. No two topics may share this key, because
     /// their metrics would have the same name (`Topic.hasCollision` in Kafka).
     pub fn collision_key(&self) -> String {

@@ -13,7 +13,8 @@ use tokio::time::{Instant, timeout};
 
 use super::cleaner::Cleaner;
 use crate::{
-    disk_space::admission::compaction_bytes_max,
+    disk_space::admission::{compaction_bytes_max, is_compaction_urgent},
+    durability::checkpoint::Checkpoint,
     partition::{COMPACTED_TIMESTAMP, Partition, PartitionTable},
 };
 
@@ -43,6 +44,7 @@ impl Cleaner {
         // These plans are discarded: the settings can change before a partition has its turn.
         let due = blocking::run(move || {
             partitions.retain(|partition| partition.peek().desired.config.cleanup_policy.compact);
+            partitions.iter().for_each(close_segment_if_urgent);
             partitions.retain(|partition| cleaner.plan_compaction(partition).is_some());
             partitions
         });
@@ -76,7 +78,11 @@ impl Cleaner {
         if limit == Offset(0) {
             return None;
         }
-        let planned = state.running().ok()?.log.propose_compaction(&settings, now.wall.confirmed_ms(), limit);
+        let log = &mut state.running().ok()?.log;
+        let min_dirty_ratio =
+            if is_compaction_urgent(partition, log) { 0.0 } else { settings.min_dirty_ratio };
+        let options = CompactionOptions { min_dirty_ratio, ..settings };
+        let planned = log.propose_compaction(&options, now.wall.confirmed_ms(), limit);
         drop(state);
         let planned = planned.and_then(|job| job.map_or(Ok(None), CompactionJob::if_due));
         if let Err(LogError::Damaged(damage)) = &planned {
@@ -148,6 +154,17 @@ impl Cleaner {
             keeps_tombstones = tombstone_limit == Offset(0),
             "compacted the log",
         );
+    }
+}
+
+/// Makes the latest records available to compaction, which skips the active segment. Blocks.
+fn close_segment_if_urgent(partition: &Arc<Partition>) {
+    let mut state = partition.peek();
+    let Ok(running) = state.running() else { return };
+    // A log that cannot be changed is already fenced.
+    if is_compaction_urgent(partition, &running.log) && running.log.retire_last_segment().is_ok() {
+        drop(state);
+        while Checkpoint::run_next(partition) {}
     }
 }
 

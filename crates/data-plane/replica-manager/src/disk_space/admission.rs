@@ -7,7 +7,7 @@ use std::{
 };
 
 use commit_log::Log;
-use common::{TopicName, topic_name::JOBS_TOPIC};
+use common::TopicName;
 use record_batch::Batch;
 use replica::LeaderResponse;
 
@@ -20,6 +20,10 @@ use crate::{
     Partition, PartitionError,
     partition::{disk_queues::Patience, state::PartitionState},
 };
+
+/// Each urgent compaction starts a segment, also if it then fails. This is the least free space,
+/// and the least average size of the segments, which bounds their number.
+const URGENT_COMPACTION_BYTES_MIN: u64 = 512 << 10;
 
 /// Refuses an append to a stalled disk for which too many batches already wait.
 pub(crate) fn admit_to_memory(partition: &Partition) -> Result<(), PartitionError> {
@@ -66,7 +70,12 @@ pub(crate) fn admit_replicated(
     let metadata = &state.desired.metadata.partition;
     let others = metadata.isr.iter().filter(|id| **id != me).count();
     let is_needed = others < metadata.min_isr(state.desired.config.min_insync);
-    let access = if is_needed { ReserveAccess::Half } else { ReserveAccess::None };
+    // A replica of an internal topic shrinks only after it has received the tombstones.
+    let access = if is_needed || partition.name().topic.is_internal() {
+        ReserveAccess::Half
+    } else {
+        ReserveAccess::None
+    };
     let Ok(running) = state.running() else { return true };
     let Err(refusal) = admit(partition, &running.log, records.len(), access) else { return true };
     if Batch::all(records).all(|batch| batch.is_ok_and(|batch| batch.header().attributes.is_control())) {
@@ -91,15 +100,10 @@ pub(crate) fn must_stay_out(partition: &Partition) -> bool {
 fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) -> Result<(), SpaceRefusal> {
     partition.disk().appended_bytes.fetch_add(bytes as u64, Relaxed);
     match partition.services.disks.of(log.dir()).map(|disk| disk.admit(bytes, access)) {
-        Some(Err(refusal)) if !may_use_reserve(&partition.name().topic) => Err(refusal),
+        // Consumers need the other topics to finish records that can then be deleted.
+        Some(Err(refusal)) if partition.name().topic.stores_payloads() => Err(refusal),
         _ => Ok(()),
     }
-}
-
-/// Consumers need the internal topics to finish records that can then be deleted. Only the bodies
-/// of jobs can make one of them grow without a limit.
-fn may_use_reserve(topic: &TopicName) -> bool {
-    topic.is_internal() && topic.as_str() != JOBS_TOPIC
 }
 
 /// Admits `bytes` of a client's data, which the leader's broker will append itself.
@@ -122,6 +126,16 @@ pub fn accepts_producers(partition: &Partition) -> bool {
 /// Returns the maximum size of the next segment that compaction writes.
 pub(crate) fn compaction_bytes_max(partition: &Partition) -> u64 {
     partition.peek().running().map_or(u64::MAX, |it| partition.services.disks.write_bytes_max(it.log.dir()))
+}
+
+/// Whether a log must be compacted regardless of its segment size and dirty ratio. Operators cannot
+/// trim an internal topic, so nothing else returns its space to a full disk.
+pub(crate) fn is_compaction_urgent(partition: &Partition, log: &Log) -> bool {
+    let disks = &partition.services.disks;
+    let average_bytes = || log.size_bytes() / log.segment_count().max(1) as u64;
+    partition.name().topic.is_internal()
+        && disks.is_full(log.dir())
+        && average_bytes().min(disks.write_bytes_max(log.dir())) >= URGENT_COMPACTION_BYTES_MIN
 }
 
 /// Admits a new replica. `unopened` earlier ones have not created all their files yet. Blocks.

@@ -7,8 +7,7 @@
 //! | half of the reserve | all followers are refused |
 //! | half of the ballast | the ballast is released |
 //!
-//! Transaction markers, deletions and internal topics are never refused, except for new jobs and
-//! the followers of their topic.
+//! Transaction markers, deletions and topics without payloads are never refused.
 
 use super::sample::DiskSpace;
 

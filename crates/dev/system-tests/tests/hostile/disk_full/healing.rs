@@ -69,6 +69,21 @@ impl TestCluster {
         .await;
     }
 
+    /// Returns the URL of the queue.
+    async fn fill_with_jobs(&self) -> String {
+        let queue = format!("{}/api/v1/queues/mail", self.local.config().brokers[0].url);
+        let mut number = 0;
+        eventually("a job is refused", 2 * DEADLINE, async || {
+            number += 1;
+            let request =
+                self.http.put(format!("{queue}/jobs/{number}?create=true")).body(vec![b'x'; 1 << 20]);
+            let response = request.send().await.unwrap().text().await.unwrap();
+            if response.contains("is full; lower") { Ok(()) } else { Err(response) }
+        })
+        .await;
+        queue
+    }
+
     async fn commit_offset(&self, offset: i64) {
         let group = GroupView::new(self.records.client(), "readers");
         let offsets = BTreeMap::from([(TopicPartition::new("small", PartitionId(0)), Offset(offset))]);
@@ -132,22 +147,28 @@ async fn jobs_leave_the_reserve_to_workers_and_deletions_as_root() {
     let cluster = TestCluster::on_one_disk(directory.path(), volume.path()).await;
     cluster.create("big", &[101], 1).await;
     cluster.records.write("big", &mut WrittenRecords::default(), 200).await.unwrap();
-    let queue = format!("{}/api/v1/queues/mail", cluster.local.config().brokers[0].url);
-    let mut number = 0;
-    eventually("a job is refused", 2 * DEADLINE, async || {
-        number += 1;
-        let request =
-            cluster.http.put(format!("{queue}/jobs/{number}?create=true")).body(vec![b'x'; 1 << 20]);
-        let response = request.send().await.unwrap().text().await.unwrap();
-        if response.contains("is full; lower") { Ok(()) } else { Err(response) }
-    })
-    .await;
+    let queue = cluster.fill_with_jobs().await;
     let taken = cluster.http.post(format!("{queue}/take")).body("{}").send().await.unwrap();
     let taken: serde_json::Value = taken.json().await.unwrap();
     assert!(taken["jobs"][0].is_object(), "{taken}");
     eventually(TRIM, DEADLINE, async || cluster.dmq(TRIM)).await;
     let log = cluster.local.process("broker-101").unwrap().log_tail(usize::MAX);
     assert!(!log.contains("No space left") && !log.contains("released the ballast"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_that_jobs_have_filled_are_freed_by_the_deletion_of_the_queue_as_root() {
+    let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let volumes = directories.each_ref().map(|it| SmallVolume::mount(it.path(), DISK_BYTES).unwrap());
+    let [first, second, third] = volumes.each_ref().map(SmallVolume::path);
+    let placement = [("broker-101", first), ("broker-102", second), ("broker-103", third)];
+    let mut spec = spec(directories[0].path());
+    spec.settings.push("log.cleaner.backoff.ms=1000".to_owned());
+    let cluster = TestCluster::start(spec, &placement).await;
+    let queue = cluster.fill_with_jobs().await;
+    cluster.wait_for_problem("the disk is full").await;
+    cluster.http.delete(queue).send().await.unwrap().error_for_status().unwrap();
+    eventually("the cluster is healthy", HEALING_DEADLINE, async || cluster.dmq("cluster status")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
