@@ -66,6 +66,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long to wait before retrying when the memory or the disk for jobs is full.
 const FULL_PAUSE: Duration = Duration::from_secs(5);
 
+/// How long a delivery of large bodies waits for its turn before it extends their leases.
+const TURN_WAIT: Duration = Duration::from_secs(5);
+
 /// How long a read waits for new records.
 const READ_WAIT: Duration = Duration::from_secs(20);
 
@@ -491,7 +494,7 @@ impl Delivery {
         let _turn = if bytes > SMALL_BYTES as u64 {
             let turns = &self.service.delay_turns.deliveries;
             let owner = self.pool_owner();
-            let Ok(turn) = timeout(FULL_PAUSE, turns.take(&owner)).await else {
+            let Ok(turn) = timeout(TURN_WAIT, turns.take(&owner)).await else {
                 return due.extend_lease().await;
             };
             Some(turn)
