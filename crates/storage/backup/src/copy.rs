@@ -116,6 +116,7 @@ impl PartitionCopy<'_> {
                     Some(fetched) => fetched,
                     None => timeout(STALL_TIMEOUT, consumer.next()).await,
                 };
+                self.check_topic_id()?;
                 let next = match fetched {
                     Ok(Ok(records)) => {
                         // The consumer sends its next request only while it is polled.
@@ -147,6 +148,17 @@ impl PartitionCopy<'_> {
             }
         }
         Ok(missing)
+    }
+
+    /// A consumer follows the name of a topic. The records of a later topic with that name must not
+    /// be stored under this id, where each following backup would reuse them.
+    fn check_topic_id(&self) -> Result<(), BackupError> {
+        match self.cluster.known_topic(&self.partition.topic) {
+            Some(topic) if topic.id != self.topic_id && !self.topic_id.is_nil() => {
+                Err(BackupError::TopicReplaced)
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn earliest(&self) -> Result<Offset, BackupError> {

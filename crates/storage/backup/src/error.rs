@@ -28,6 +28,9 @@ pub enum BackupError {
     /// A broker sent invalid records.
     #[error("{partition}: {source}")]
     Records { partition: String, source: ObjectError },
+    /// The name of a topic now belongs to a topic with another id.
+    #[error("the topic was deleted and created again during the backup")]
+    TopicReplaced,
     /// Another product has stored a batch that no broker could import.
     #[error("the batch at offset {offset} has {bytes} bytes; at most {IMPORT_BYTES_MAX} can be restored")]
     BatchTooLarge {
@@ -56,7 +59,9 @@ impl BackupError {
             Self::Cluster(error) | Self::Consume(ConsumeError::Cluster(error)) => {
                 !matches!(error, ClusterError::NoBroker { .. })
             }
-            Self::Consume(_) | Self::Records { .. } | Self::BatchTooLarge { .. } => true,
+            Self::Consume(_) | Self::Records { .. } | Self::TopicReplaced | Self::BatchTooLarge { .. } => {
+                true
+            }
             _ => false,
         }
     }

@@ -26,7 +26,7 @@ use crate::{
     support::{
         BrokerFixture,
         groups::{post_to_group, set_group_config},
-        metadata::{create_topic, find_topic},
+        metadata::{create_topic, delete_topic, find_topic},
     },
     waiting_records::configure,
 };
@@ -128,6 +128,42 @@ fn revisions_are_raised_even_if_the_backup_has_no_keys() {
         let response = recovery.broker.put("/api/v1/kv/keys/lock", br#"{"value": 1}"#.to_vec()).await;
         let written: Value = response.json().unwrap();
         assert!(written["revision"].as_u64().unwrap() > 1_000_000_000, "{written}");
+    });
+}
+
+#[test]
+fn a_backup_has_no_records_of_a_topic_that_takes_the_name_while_it_runs() {
+    scenario(async |cluster| {
+        let broker = start_with_records(cluster, &["orders"], 2).await;
+        let store = SimulatedStorage::new();
+        let (source, storage) = (source(cluster).await, store.clone().into());
+        let back_up = async || {
+            let options = CreateOptions { now_ms: unix_ms(), ..CreateOptions::default() };
+            let manifest = create(BACKUP_FEATURES, &source, &storage, &options).await.unwrap().manifest;
+            manifest.topic("orders").unwrap().clone()
+        };
+        let write = async || {
+            for _ in 0..5 {
+                let records = json!({"records": [{"value": "v"}]});
+                assert!(broker.post("/api/v1/topics/orders/records", &records).await.status.is_success());
+            }
+        };
+        let first = back_up().await;
+        write().await;
+        // The backup reads the previous manifest between its cut and its first fetch.
+        store.set_read_latency(Duration::from_secs(10));
+        let replace = async {
+            sleep_ms(5_000).await;
+            delete_topic(cluster, "orders").await;
+            create_topic(cluster, "orders", 1, &[101]).await;
+            sleep_ms(500).await;
+            write().await;
+            write().await;
+        };
+        let (second, ()) = tokio::join!(back_up(), replace);
+        let partition = &second.partitions[0];
+        assert_eq!((second.id, &partition.objects), (first.id, &first.partitions[0].objects));
+        assert!(partition.missing[0].reason.contains("created again"), "{partition:?}");
     });
 }
 

@@ -32,12 +32,17 @@ impl SourceReader<'_> {
     ) -> Result<(), Failure> {
         let isolation_level = IsolationLevel::ReadCommitted;
         let options = ConsumerOptions { isolation_level, ..ConsumerOptions::default() };
+        let current_id = || cluster.known_topic(source).map(|topic| topic.id);
+        let planned_id = current_id();
         let mut consumer = Consumer::new(cluster.clone(), options);
         let start = |it: &OffsetRange| (TopicPartition::new(source, it.partition), StartAt::Offset(it.start));
         consumer.assign(ranges.iter().map(start).collect::<Vec<_>>()).await?;
         let mut unread = ranges.len();
         while unread > 0 && self.copier.ledger.error.is_none() {
             if let Ok(fetched) = tokio::time::timeout_at(self.copier.next_report, consumer.next()).await {
+                if planned_id.zip(current_id()).is_some_and(|(planned, current)| planned != current) {
+                    return Err(Failure::failed(format!("topic `{source}` was deleted and created again")));
+                }
                 let fetched = fetched?;
                 let partition = fetched.partition;
                 let Some(end) = self.copier.ledger.unread_end(partition) else { continue };
