@@ -131,8 +131,8 @@ pub(super) fn cargo(subcommand: &str, words: &str) -> Command {
     cargo
 }
 
-/// Fails if rustc or Clippy warns about a target of a cargo command with `--quiet`. Cargo repeats
-/// the warnings of the targets that it has already compiled, and otherwise prints nothing.
+/// Fails if rustc, Clippy or rustdoc warns about a target of a cargo command with `--quiet`. Cargo
+/// repeats the warnings of the targets that it has already compiled, and otherwise prints nothing.
 pub(super) fn check_lints(cargo: &mut Command) -> Result<(), String> {
     let printed = process::run_quietly(cargo)?;
     if printed.is_empty() { Ok(()) } else { Err(printed) }
@@ -174,6 +174,22 @@ mod tests {
     fn clippy_compiles_tests_but_not_the_libraries_of_the_product() {
         assert!(compile("--test").contains("clippy::len_zero"));
         assert!(!compile("--crate-type=lib").contains("clippy::len_zero"));
+    }
+
+    #[test]
+    fn the_docs_of_a_library_and_the_code_of_a_benchmark_are_checked() {
+        let out = tempfile::tempdir().unwrap();
+        let check = |file: &str, arguments: &[&str]| {
+            let source = out.path().join(file);
+            fs::create_dir_all(source.parent().unwrap()).unwrap();
+            fs::write(&source, "/// See [`Absent`].\npub fn main() { _ = [0].len() == 0; }").unwrap();
+            let mut wrapper = process::command(process::root().join(".cargo/rustc-for-tests.sh"));
+            wrapper.env("CARGO_PRIMARY_PACKAGE", "1").arg("rustc").arg(source).args(arguments);
+            process::run_quietly(wrapper.arg("--out-dir").arg(out.path())).unwrap()
+        };
+        assert!(check("src/lib.rs", &["--test", "--emit=metadata"]).contains("unresolved link"));
+        assert!(check("benches/speed.rs", &["--emit=link"]).contains("clippy::len_zero"));
+        assert!(!out.path().join("speed").exists());
     }
 
     #[test]

@@ -58,6 +58,11 @@ impl Nextest {
         Ok(Self { program, profile: Profile::Default, build })
     }
 
+    /// Replaces the tests with those of another build.
+    pub(super) fn with_build(self, build: Build) -> Result<Self, String> {
+        Self::new(self.program, build)
+    }
+
     fn command(&self, subcommand: &str, filterset: &str) -> Command {
         let mut command = process::command(&self.program);
         command.args(["nextest", subcommand, "--filterset", filterset, "--profile", self.profile.name()]);

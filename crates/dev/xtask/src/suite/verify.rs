@@ -42,23 +42,22 @@ pub fn verify() -> Result<(), String> {
     Summary::run(is_ci(), |summary| {
         summary.check("formatting", || process::run(&mut process::cargo("fmt --all --check")));
         let seed = seed_of_sources()?;
-        let (nextest, unmet) = prepare(summary, Tier::Full, &Scope::default())?;
-        let mut built = build::cargo("build", "--workspace --bins --tests --quiet");
-        summary.check("clippy", || build::check_lints(&mut built));
+        // Clusters wait for a third of the time, in which the other tests are compiled.
+        let first = Scope { package: Some("system-tests".to_owned()), ..Scope::default() };
+        let (nextest, unmet) = prepare(summary, Tier::Full, &first)?;
+        thread::scope(|scope| {
+            scope.spawn(|| build_and_lint(summary));
+            let standard = Tier::Standard.filterset();
+            nextest.run(summary, "system tests of `cargo xtask test`", &standard, &unmet, |command| command);
+            let others = format!("({}) & not ({standard})", Tier::Full.filterset());
+            nextest.run(summary, "exhaustive tests, Kafka clients and browser", &others, &unmet, |it| it);
+        });
+        let nextest = nextest.with_build(Build::of_tests(&Scope::default())?)?;
         summary.check("examples in doc comments", build::test_examples);
         thread::scope(|scope| {
-            // These checks use the time in which the clusters of the tests wait.
-            scope.spawn(|| check_docs_and_dependencies(summary));
-            let standard = Tier::Standard.filterset();
-            nextest.run(summary, "tests of `cargo xtask test`", &standard, &unmet, |command| command);
-            let others = format!("({}) & not ({standard})", Tier::Full.filterset());
-            nextest.run(
-                summary,
-                "exhaustive tests, Kafka clients, browser and S3",
-                &others,
-                &unmet,
-                |command| command,
-            );
+            scope.spawn(|| check_dependencies(summary));
+            let others = format!("({}) & not package(=system-tests)", Tier::Full.filterset());
+            nextest.run(summary, "tests of the other crates", &others, &unmet, |command| command);
             long::test_on_s3(summary, &nextest, S3_SHORT, &unmet);
             let mut fuzz = nextest.build.command("fuzz");
             fuzz.args(["--seed", &seed, "--seconds", FUZZ_SECONDS]);
@@ -90,17 +89,14 @@ fn check_when_idle(summary: &Summary, name: &str, command: impl FnOnce() -> Resu
     });
 }
 
-fn check_docs_and_dependencies(summary: &Summary) {
-    // rustdoc needs the check of the libraries anyway.
-    let others = build::cargo("check", "--workspace --lib --bench * --examples --keep-going --quiet");
-    summary.check("clippy for benchmarks, on idle cores", || {
-        build::check_lints(&mut process::when_idle(&others))
+fn build_and_lint(summary: &Summary) {
+    let all = build::cargo("build", "--workspace --bins --tests --bench * --examples --keep-going --quiet");
+    summary.check("build of the other tests, Clippy and rustdoc, on idle cores", || {
+        build::check_lints(&mut process::when_idle(&all))
     });
-    check_when_idle(summary, "rustdoc", || {
-        let mut rustdoc = build::cargo("doc", "--workspace --no-deps --keep-going --quiet");
-        rustdoc.env("RUSTDOCFLAGS", "-D warnings");
-        Ok(rustdoc)
-    });
+}
+
+fn check_dependencies(summary: &Summary) {
     check_when_idle(summary, "licences", || {
         let mut deny = process::command(tools::DENY.install()?);
         deny.args(["--locked", "check", "--config", ".config/deny.toml", "licenses", "bans", "sources"]);
