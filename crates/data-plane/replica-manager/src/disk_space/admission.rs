@@ -7,7 +7,7 @@ use std::{
 };
 
 use commit_log::Log;
-use common::TopicName;
+use common::{BrokerId, TopicName};
 use record_batch::Batch;
 use replica::LeaderResponse;
 
@@ -33,22 +33,40 @@ pub(crate) fn admit_to_memory(partition: &Partition) -> Result<(), PartitionErro
     Err(partition.stall_error().before_append())
 }
 
-/// Admits the records of a producer or an import to a leader's log.
-pub(crate) fn admit_produced(partition: &Partition, log: &Log, bytes: usize) -> Result<(), PartitionError> {
+/// Returns a follower with a full disk, if the ISR is too small without such followers. They need
+/// the rest of their space for the records in flight, because uncommitted ones cannot be deleted.
+pub(crate) fn full_follower(state: &PartitionState) -> Option<BrokerId> {
+    let metadata = &state.desired.metadata.partition;
+    let mut full = state.full_followers.iter().filter(|id| metadata.isr.contains(id));
+    let first = *full.next()?;
+    (metadata.isr.len() <= full.count() + metadata.min_isr(state.desired.config.min_insync)).then_some(first)
+}
+
+/// Admits the records of a producer or an import to a leader's log. See [`full_follower`] for
+/// `follower`.
+pub(crate) fn admit_produced(
+    partition: &Partition,
+    log: &Log,
+    follower: Option<BrokerId>,
+    bytes: usize,
+) -> Result<(), PartitionError> {
     admit_to_memory(partition)?;
-    let Err(refusal) = admit(partition, log, bytes, ReserveAccess::None) else { return Ok(()) };
-    let state = match refusal {
-        SpaceRefusal::AwaitsSample => "almost full",
-        SpaceRefusal::Full => {
-            partition.services.disks.withdrawals.add_full_leader(partition.name().id());
-            "full"
-        }
+    let refuse = |broker: BrokerId, state: &str| {
+        let reason = format!("the disk of broker {broker} is {state}; {}", explain::disk::REMEDY);
+        Err(PartitionError::NothingAppended(reason))
     };
+    if let Some(follower) = follower.filter(|_| partition.name().topic.stores_payloads()) {
+        return refuse(follower, "full");
+    }
     let me = partition.services.settings.broker_id;
-    Err(PartitionError::NothingAppended(format!(
-        "the disk of broker {me} is {state}; {}",
-        explain::disk::REMEDY
-    )))
+    match admit(partition, log, bytes, ReserveAccess::None) {
+        Ok(()) => Ok(()),
+        Err(SpaceRefusal::AwaitsSample) => refuse(me, "almost full"),
+        Err(SpaceRefusal::Full) => {
+            partition.services.disks.withdrawals.add_full_leader(partition.name().id());
+            refuse(me, "full")
+        }
+    }
 }
 
 /// Returns whether a follower may append its leader's records. If its disk is full, it leaves the
@@ -111,7 +129,9 @@ fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) 
 /// # Errors
 /// Returns [`PartitionError::NothingAppended`] if the disk would refuse a producer.
 pub fn admit_client_data(partition: &Partition, bytes: usize) -> Result<(), PartitionError> {
-    partition.peek().running().map_or(Ok(()), |running| admit_produced(partition, &running.log, bytes))
+    let mut state = partition.peek();
+    let follower = full_follower(&state);
+    state.running().map_or(Ok(()), |running| admit_produced(partition, &running.log, follower, bytes))
 }
 
 /// Whether the disk of this replica would accept producers if the replica were the leader.

@@ -11,6 +11,7 @@ use std::{
 use tokio::sync::Notify;
 
 use super::{
+    full_followers::FullFollowers,
     rules::{ReserveAccess, SpaceLevel, SpaceVerdict},
     trend::SpaceTrend,
     withdrawals::Withdrawals,
@@ -24,6 +25,7 @@ const CLOSED: u64 = 0;
 pub(crate) struct Disks {
     pub(super) all: OnceLock<Vec<Arc<DiskBudget>>>,
     pub(crate) withdrawals: Withdrawals,
+    pub(crate) full_followers: FullFollowers,
 }
 
 impl Disks {

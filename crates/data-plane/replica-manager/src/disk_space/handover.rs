@@ -22,6 +22,7 @@ pub(super) async fn run(partitions: Partitions) {
     let find = |(topic_id, partition)| partitions.get_by_id(topic_id, partition);
     loop {
         sleep(INTERVAL).await;
+        services.disks.full_followers.request_retention(&partitions);
         for partition in services.disks.withdrawals.take_expired().into_iter().filter_map(find) {
             // The withdrawal may have been sent in place of a leader's own proposal.
             services.isr_proposals().add(&partition);

@@ -8,6 +8,7 @@
 //! | `monitor` | samples each disk, and publishes the result in `disks` |
 //! | `admission` | admits or refuses appends, without I/O |
 //! | `withdrawals`, `handover` | take full replicas out of the ISR |
+//! | `full_followers` | speeds up retention on the leaders of full replicas |
 //! | `ballast` | holds space for the case that another program fills the disk |
 //! | `trend` | forecasts when a disk will be full |
 //! | `health` | reports the space to operators |
@@ -15,6 +16,7 @@
 pub(crate) mod admission;
 mod ballast;
 pub(crate) mod disks;
+mod full_followers;
 mod handover;
 mod health;
 mod monitor;

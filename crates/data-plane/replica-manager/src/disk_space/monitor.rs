@@ -32,7 +32,9 @@ pub async fn start(tasks: &Tasks, partitions: &Partitions) {
     for disk in services.disks.all.get_or_init(|| new.collect()) {
         let disk = Arc::clone(disk);
         let clock = MonotonicClock::start();
-        let monitor = SpaceMonitor { disk, clock, min_free_bytes, is_full: false, has_ballast: false };
+        let partitions = partitions.clone();
+        let monitor =
+            SpaceMonitor { disk, partitions, clock, min_free_bytes, is_full: false, has_ballast: false };
         let monitor = blocking::run(move || monitor.sample()).await;
         tasks.spawn(TaskKind::Background, "disk-space.monitor", move |stop| monitor.run(stop));
     }
@@ -73,6 +75,7 @@ fn read_verdict(data_dir: &Path, min_free_bytes: u64) -> SpaceVerdict {
 
 struct SpaceMonitor {
     disk: Arc<DiskBudget>,
+    partitions: Partitions,
     clock: MonotonicClock,
     min_free_bytes: u64,
     is_full: bool,
@@ -112,6 +115,10 @@ impl SpaceMonitor {
             );
         } else if self.is_full && !is_full {
             tracing::info!(event = "disk.has_space", %dir, "the disk accepts producers again");
+        }
+        if is_full != self.is_full {
+            // Idle followers must report this to their leaders, too.
+            self.partitions.all().iter().for_each(|partition| partition.wake_readers());
         }
         self.is_full = is_full;
         self

@@ -87,7 +87,7 @@ fn reserve_of(total: u64, min: u64, max: u64) -> u64 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReserveAccess {
     None,
-    /// For a follower without which the ISR is too small. Replicas fill at the same rate, and
+    /// For a follower without which the ISR is too small. Its leader now refuses producers, and
     /// retention cannot delete the leader's last segment until its records are committed.
     Half,
 }

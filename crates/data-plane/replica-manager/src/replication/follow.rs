@@ -27,6 +27,8 @@ pub(crate) enum NextFetch {
         /// Whether the topic throttles replication to this broker. Replicas in the ISR are not
         /// throttled.
         throttled: bool,
+        /// Whether only the reserve is left on the disk.
+        is_full: bool,
     },
     /// Wait until all records are durable, see [`Partition::watch`].
     AwaitFlush,
@@ -89,8 +91,9 @@ impl Partition {
         };
         match next {
             Some(position) => {
+                let is_full = self.services.disks.is_full(log.dir());
                 state.fetched_in = Some(position.leader_epoch);
-                NextFetch::Fetch { position, throttled }
+                NextFetch::Fetch { position, throttled, is_full }
             }
             None if follower.leader().is_some() && log.fence().is_none() => NextFetch::AwaitFlush,
             None => NextFetch::Idle,

@@ -27,6 +27,8 @@ pub struct FollowerReport {
     pub(super) high_watermark: Offset,
     /// Whether the follower's allowance applies while the replica catches up.
     pub(super) is_throttled: bool,
+    /// Whether only the reserve is left on the follower's disk.
+    pub(super) is_full: bool,
 }
 
 /// A message from a follower to its leader.
@@ -60,11 +62,11 @@ pub enum LeaderMessage {
 }
 
 impl FollowerReport {
-    pub(super) fn new(position: &FetchPosition, is_throttled: bool) -> Self {
+    pub(super) fn new(position: &FetchPosition, is_throttled: bool, is_full: bool) -> Self {
         let FetchPosition { leader_epoch, log_start, high_watermark, .. } = *position;
         let durable_end = position.fetch_offset;
         let last_epoch = position.last_fetched_epoch;
-        Self { leader_epoch, durable_end, last_epoch, log_start, high_watermark, is_throttled }
+        Self { leader_epoch, durable_end, last_epoch, log_start, high_watermark, is_throttled, is_full }
     }
 
     fn encode(&self, out: &mut impl BufMut) {
@@ -74,6 +76,7 @@ impl FollowerReport {
         out.put_i64(self.log_start.0);
         out.put_i64(self.high_watermark.0);
         out.put_u8(self.is_throttled.into());
+        out.put_u8(self.is_full.into());
     }
 
     fn decode(frame: &mut impl Buf) -> Option<Self> {
@@ -84,6 +87,7 @@ impl FollowerReport {
             log_start: offset(frame)?,
             high_watermark: offset(frame)?,
             is_throttled: frame.try_get_u8().ok()? != 0,
+            is_full: frame.try_get_u8().ok()? != 0,
         })
     }
 }

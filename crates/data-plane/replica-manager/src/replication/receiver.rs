@@ -327,29 +327,33 @@ impl Receiver {
             Stage::Paused => {}
             Stage::Starting if must_stay_out(&subscription.partition) => self.restart(id, Some(BACK_OFF)),
             Stage::Starting => {
-                if let NextFetch::Fetch { position, throttled } = subscription.partition.next_fetch()
+                if let NextFetch::Fetch { position, throttled, is_full } = subscription.partition.next_fetch()
                     && position.leader == self.leader
                 {
                     let key = subscription.key;
-                    let reported = FollowerReport::new(&position, throttled);
+                    let reported = FollowerReport::new(&position, throttled, is_full);
                     subscription.stage = Stage::Active { received: position, reported };
                     self.send(FollowerMessage::Subscribe(id, key, reported));
                 } else if let Some(position) = subscription.partition.witness_position()
                     && position.leader == self.leader
                 {
                     let key = subscription.key;
-                    self.send(FollowerMessage::Compare(id, key, FollowerReport::new(&position, false)));
+                    self.send(FollowerMessage::Compare(
+                        id,
+                        key,
+                        FollowerReport::new(&position, false, false),
+                    ));
                     // The leader may not have opened its log yet.
                     self.restart(id, Some(BACK_OFF));
                 }
             }
             Stage::Active { received, reported } => {
-                let NextFetch::Fetch { position, throttled } =
+                let NextFetch::Fetch { position, throttled, is_full } =
                     subscription.partition.report_position(Some(received))
                 else {
                     return self.restart(id, None);
                 };
-                let report = FollowerReport::new(&position, throttled);
+                let report = FollowerReport::new(&position, throttled, is_full);
                 // The leader knows the high watermark that it has sent.
                 reported.high_watermark = report.high_watermark;
                 if std::mem::replace(reported, report) != report {

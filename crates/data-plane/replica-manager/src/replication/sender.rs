@@ -76,6 +76,8 @@ struct Subscription {
     feed: FollowerFeed,
     /// Whether the follower throttles the partition.
     is_throttled: bool,
+    /// Whether the follower has reported a full disk.
+    is_full: bool,
     /// The end of the records that were sent.
     next: Offset,
     /// The log start and the high watermark that were sent.
@@ -264,6 +266,7 @@ impl Sender {
             return Ok(());
         }
         let feed = FollowerFeed { partition, accepted };
+        feed.note_space(report.is_full);
         if let Some(replaced) = feed.attach_session(&self.session, id) {
             self.unsubscribe(replaced);
         }
@@ -271,6 +274,7 @@ impl Sender {
             _watch: feed.partition.watch_replication(&self.changed, id),
             feed,
             is_throttled: report.is_throttled,
+            is_full: report.is_full,
             next,
             sent_offsets: None,
             unconfirmed: VecDeque::new(),
@@ -285,6 +289,10 @@ impl Sender {
 
     fn confirm(&mut self, id: SubscriptionId, report: &FollowerReport) -> Result<(), PartitionError> {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return Ok(()) };
+        // This comes first, because the confirmation lets the producer send its next records.
+        if std::mem::replace(&mut subscription.is_full, report.is_full) != report.is_full {
+            subscription.feed.note_space(report.is_full);
+        }
         if subscription.feed.partition.accept_fetch(&fetch_of(&self.session, report))?.is_some() {
             // The follower's log may have grown since. Its next subscription finds the divergence.
             return Err(PartitionError::NotLeader);

@@ -141,6 +141,21 @@ async fn replicas_that_fill_together_commit_and_are_freed_by_each_command_as_roo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_with_space_refuses_records_that_its_followers_could_not_commit_as_root() {
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let volumes = directories.each_ref().map(|it| SmallVolume::mount(it.path(), DISK_BYTES).unwrap());
+    let placement = [("broker-102", volumes[0].path()), ("broker-103", volumes[1].path())];
+    let cluster = TestCluster::start(spec(directories[0].path()), &placement).await;
+    for topic in ["small", "big"] {
+        cluster.create(topic, &[101, 102, 103], 2).await;
+    }
+    for command in [TRIM, EXPIRE] {
+        cluster.fill("big").await;
+        cluster.heal(command).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_leave_the_reserve_to_workers_and_deletions_as_root() {
     let directory = tempfile::tempdir().unwrap();
     let volume = SmallVolume::mount(directory.path(), DISK_BYTES).unwrap();
