@@ -187,7 +187,8 @@ mod tests {
             wrapper.env("CARGO_PRIMARY_PACKAGE", "1").arg("rustc").arg(source).args(arguments);
             process::run_quietly(wrapper.arg("--out-dir").arg(out.path())).unwrap()
         };
-        assert!(check("src/lib.rs", &["--test", "--emit=metadata"]).contains("unresolved link"));
+        let printed = check("src/lib.rs", &["--test", "--emit=metadata"]);
+        assert!(printed.contains("unresolved link") && !printed.contains("error"), "{printed}");
         assert!(check("benches/speed.rs", &["--emit=link"]).contains("clippy::len_zero"));
         assert!(!out.path().join("speed").exists());
     }
