@@ -227,8 +227,9 @@ impl Checkpoint {
             [4] => State::Truncating,
             _ => return None,
         };
-        let log_start = Offset(reader.i64()?);
-        let recovery_point = Offset(reader.i64()?);
+        // A segment can get its name from either offset, and a negative one is not a valid name.
+        let mut offset = || reader.i64().filter(|offset| *offset >= 0).map(Offset);
+        let (log_start, recovery_point) = (offset()?, offset()?);
         let mut missing = Vec::new();
         for _ in 0..reader.u32()? {
             missing.push(Offset(reader.i64()?)..Offset(reader.i64()?));
@@ -487,6 +488,15 @@ mod tests {
         restored.expire_producers(40, 100);
         from_snapshot.expire_producers(40, 100);
         assert_eq!((restored.producers.len(), from_snapshot.producers.len()), (0, 1));
+    }
+
+    #[test]
+    fn a_checkpoint_with_a_negative_offset_is_damaged() {
+        for (start, end, is_valid) in [(0, 0, true), (-1, 0, false), (0, -1, false)] {
+            let (log_start, recovery_point) = (Offset(start), Offset(end));
+            let bytes = Checkpoint { log_start, recovery_point, ..Checkpoint::default() }.encode();
+            assert_eq!(Checkpoint::decode(&bytes).is_some(), is_valid);
+        }
     }
 
     #[test]
