@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use super::{
     HealthReport, ListenerProbe,
+    links::silence_min_ms,
     symptoms::{self, Observation, Symptom},
 };
 use crate::{Command, State};
@@ -289,7 +290,8 @@ impl Case {
             demotion.is_some_and(|it| it.cause == DemotionCause::BrokenLink)
         });
         let links = self.report.iter().flat_map(|(report, _)| &report.links);
-        self.silent_leaders.extend(links.filter(|it| it.silent_ms >= Some(session_ms)).map(|it| it.peer));
+        let silent = links.filter(|it| it.silent_ms >= Some(silence_min_ms(session_ms)));
+        self.silent_leaders.extend(silent.map(|it| it.peer));
     }
 
     /// Whether the symptoms have lasted long enough for a demotion with this impairment.

@@ -46,11 +46,13 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
         let rank = |it: &&Observation<'_>| {
             let id = it.broker.broker_id;
             let peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
+            // The last complaint about a demoted leader must not count against its follower.
+            let is_confirmed = !peers.is_empty() && witnesses(all, id) > 1;
             // Otherwise, a follower that can fetch from no broker gets each new leader demoted.
             let fails_again = complaints.iter().any(|complaint| is_repeated(all, it, complaint));
             // Nothing can complain about a broker without leaders, and its demotion moves none.
             let is_suspect = complaints.iter().any(|it| it.suspect == id);
-            (peers.len(), fails_again, it.broker.demotion.is_some(), !it.leads, is_suspect)
+            (is_confirmed, peers.len(), fails_again, it.broker.demotion.is_some(), !it.leads, is_suspect)
         };
         let Some(id) = all.iter().max_by_key(rank).map(|it| it.broker.broker_id) else { break };
         let own: Vec<_> = complaints.extract_if(.., |it| it.other_end(id).is_some()).collect();
@@ -74,10 +76,18 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
 fn is_repeated(all: &[Observation<'_>], own: &Observation<'_>, complaint: &Complaint) -> bool {
     complaint.other == own.broker.broker_id
         && complaint.symptom.cause == DemotionCause::BrokenLink
-        && own.silent_leaders.iter().filter(|leader| **leader != complaint.suspect).any(|leader| {
-            all.iter().any(|it| it.broker.broker_id == *leader && it.broker.demotion.is_some())
-                && all.iter().filter(|it| it.silent_leaders.contains(leader)).count() == 1
-        })
+        && own.silent_leaders.iter().any(|id| *id != complaint.suspect && witnesses(all, *id) == 1)
+}
+
+/// Returns the number of followers that could not fetch from `leader`, or 0 if it is not demoted.
+fn witnesses(all: &[Observation<'_>], leader: BrokerId) -> usize {
+    let is_demoted = all.iter().any(|it| it.broker.broker_id == leader && it.broker.demotion.is_some());
+    if is_demoted { all.iter().filter(|it| it.silent_leaders.contains(&leader)).count() } else { 0 }
+}
+
+/// Returns the shortest silence that counts as a complaint.
+pub(super) fn silence_min_ms(session_ms: u64) -> u64 {
+    SILENCE_FLOOR_MS.max(session_ms / 2)
 }
 
 fn complain(
@@ -90,7 +100,7 @@ fn complain(
     let peer = all.iter().find(|it| it.broker.broker_id == peer_id && peer_id != me)?;
     // A process that was down or paused explains the silence before its return.
     let silent_ms = link.silent_ms.unwrap_or(0).min(own.steady_ms).min(peer.steady_ms);
-    if silent_ms >= SILENCE_FLOOR_MS.max(session_ms / 2) {
+    if silent_ms >= silence_min_ms(session_ms) {
         let silence = time(silent_ms.saturating_mul(1_000));
         let error = link.error.as_deref().unwrap_or("no response");
         let evidence = format!("broker {me} cannot fetch from broker {peer_id} for {silence} ({error})");

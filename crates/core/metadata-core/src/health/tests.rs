@@ -214,6 +214,18 @@ fn leaders_that_become_unreachable_in_turn_do_not_get_a_follower_demoted() {
 }
 
 #[test]
+fn the_last_complaint_about_a_demoted_leader_does_not_count_against_its_follower() {
+    let silent = |peer, ms| LinkReport { silent_ms: Some(ms), ..link(peer) };
+    let mut cluster = Cluster::new(&["a"; 4]);
+    cluster.report(2).links = vec![silent(0, 2_800)];
+    cluster.report(3).links = vec![silent(0, 3_000)];
+    assert_eq!(cluster.run(HEARTBEAT_MS), [(0, DemotionCause::BrokenLink)]);
+    cluster.report(2).links.clear();
+    cluster.report(3).links.push(silent(1, 1_700));
+    assert_eq!(cluster.run(1_000), [(0, DemotionCause::BrokenLink)]);
+}
+
+#[test]
 fn a_higher_load_explains_lost_packets_and_a_stall_only_in_proportion() {
     for (load, is_demoted) in [(8, true), (80, false)] {
         let mut lossy = healthy();
