@@ -199,6 +199,26 @@ async fn an_incomplete_copy_names_exactly_the_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_fails_if_its_target_is_replaced() {
+    let (cluster, shell) = start().await;
+    create(&cluster, &shell, "copy").await;
+    let child = shell.start(&words("topic copy orders copy --rate 100/s"));
+    let pid = Pid::from_raw(child.id().unwrap().try_into().unwrap());
+    eventually("the copy has begun", DEADLINE, async || {
+        if read(&shell, "copy").await.is_empty() { Err("no record".to_owned()) } else { Ok(()) }
+    })
+    .await;
+    kill(pid, Signal::SIGSTOP).unwrap();
+    run(&shell, &words("topic delete copy")).await;
+    create(&cluster, &shell, "copy").await;
+    kill(pid, Signal::SIGCONT).unwrap();
+    let output = child.wait_with_output().await.unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{error}");
+    assert!(error.contains("`copy` was deleted and created again"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn produce_names_the_lines_that_it_has_written() {
     let (cluster, shell) = start().await;
     // The first size is refused before the next line is sent, the second one only later.

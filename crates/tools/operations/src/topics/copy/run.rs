@@ -61,7 +61,8 @@ pub struct CopyReport {
 /// them for the filter.
 ///
 /// # Errors
-/// Fails only before the first record is written. Later errors are part of the report.
+/// Fails before the first record is written, or if the target was deleted during the copy. Other
+/// errors are part of the report.
 pub async fn copy_topic(
     connection: &dyn Connector,
     cluster: &Cluster,
@@ -76,7 +77,8 @@ pub async fn copy_topic(
     let may_append = options.append || !options.resume.is_empty();
     let target =
         Target { connection, cluster, name, partitions: options.target_partitions, may_append, notify };
-    let partitions = target.prepare(&source).await?;
+    let prepared = target.prepare(&source).await?;
+    let partitions = prepared.partitions.len();
     let other_partitions = (partitions != source.partitions.len()).then_some(partitions);
     let plan = CopyPlan { target: name, other_partitions, rate: options.rate, notify };
     let settings = target.settings().await;
@@ -97,6 +99,7 @@ pub async fn copy_topic(
         copied = reader.run(cluster, &options.source, &ranges) => copied,
     };
     let (ledger, oldest_timestamp_ms) = reader.copier.finish().await;
+    target.check_identity(&prepared).await?;
     let summary = ledger.summary(&options.source, name);
     let failure = (!summary.complete).then(|| {
         let cause = ledger.error.clone().map(Failure::from).or_else(|| copied.err());

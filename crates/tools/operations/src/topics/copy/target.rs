@@ -1,6 +1,6 @@
 //! Finds or creates the target of a copy, and reads the settings that affect the copies.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use cli_support::{connector::Connector, exit::Failure};
 use explain::text::{count, duration};
@@ -39,8 +39,8 @@ pub(super) struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// Checks or creates the topic, and adds its DENY ACLs. Returns its number of partitions.
-    pub(super) async fn prepare(&self, source: &TopicMetadata) -> Result<usize, Failure> {
+    /// Checks or creates the topic, and adds its DENY ACLs.
+    pub(super) async fn prepare(&self, source: &TopicMetadata) -> Result<Arc<TopicMetadata>, Failure> {
         let name = self.name;
         let is_missing = matches!(
             self.cluster.look_up(name).await,
@@ -69,7 +69,21 @@ impl Target<'_> {
         if !is_new {
             self.inherit_denials(source, true).await?;
         }
-        Ok(partitions)
+        Ok(topic)
+    }
+
+    /// Fails if another topic has taken the name. Producers address topics by name, so the results
+    /// of their records do not show that.
+    pub(super) async fn check_identity(&self, prepared: &TopicMetadata) -> Result<(), Failure> {
+        let name = self.name;
+        // If no broker responds, the report has the producer's error.
+        let _ = self.cluster.refresh([name], self.cluster.generation()).await;
+        if self.cluster.known_topic(name).is_some_and(|current| current.id != prepared.id) {
+            return Err(Failure::failed(format!(
+                "topic `{name}` was deleted and created again, so it lacks the first copies; repeat the copy"
+            )));
+        }
+        Ok(())
     }
 
     async fn inherit_denials(&self, source: &TopicMetadata, exists: bool) -> Result<(), Failure> {
