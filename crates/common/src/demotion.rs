@@ -67,14 +67,15 @@ impl DemotionCause {
 }
 
 /// Whether `replica` delays writes, and `isr` has at least `needed` members in a better state.
-pub fn is_dispensable(
+pub fn is_dispensable<'a>(
     replica: BrokerId,
-    isr: &[BrokerId],
+    isr: impl IntoIterator<Item = &'a BrokerId>,
     needed: usize,
     impairment_of: impl Fn(BrokerId) -> Option<Impairment>,
 ) -> bool {
     let own = impairment_of(replica);
-    own >= Some(Impairment::Slow) && isr.iter().filter(|id| impairment_of(**id) < own).count() >= needed
+    let better = isr.into_iter().filter(|id| impairment_of(**id) < own);
+    own >= Some(Impairment::Slow) && better.count() >= needed
 }
 
 /// The number of members that an ISR needs before it does without a replica that still works.

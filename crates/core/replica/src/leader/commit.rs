@@ -130,10 +130,20 @@ impl Leader {
             && !self.is_dispensable(id)
     }
 
-    /// Whether the broker is demoted, and the ISR has enough members in a better state.
+    /// Whether the broker is demoted, and the ISR has enough members with space in a better state.
     pub(super) fn is_dispensable(&self, id: BrokerId) -> bool {
         let impairment_of = |id| self.demoted.iter().find(|it| it.0 == id).map(|it| it.1);
         let needed = demotion::members_needed(self.min_insync_replicas());
-        demotion::is_dispensable(id, &self.isr, needed, impairment_of)
+        let with_space = self.isr.iter().filter(|id| !self.full.contains(id));
+        demotion::is_dispensable(id, with_space, needed, impairment_of)
+    }
+
+    /// Returns a follower with a full disk, if the ISR is too small without such followers. They
+    /// need the rest of their space for the records in flight, which cannot be deleted until they
+    /// are committed.
+    pub fn needed_full_follower(&self) -> Option<BrokerId> {
+        let mut full = self.full.iter().filter(|id| **id != self.me && self.isr.contains(id));
+        let first = *full.next()?;
+        (self.isr.len() <= full.count() + self.min_insync_replicas()).then_some(first)
     }
 }

@@ -85,6 +85,8 @@ pub struct Leader {
     /// The brokers that can be in the ISR.
     pub(super) online: BTreeMap<BrokerId, BrokerEpoch>,
     pub(super) demoted: Box<[(BrokerId, Impairment)]>,
+    /// The replicas whose disks are full. They cannot replace a demoted one.
+    pub(super) full: Vec<BrokerId>,
     pub(super) change: IsrChange,
     /// The state of each other replica. Each leader epoch starts with new states, so that progress
     /// from earlier epochs does not count. They are boxed, because a map has at least 11 slots.
@@ -131,6 +133,7 @@ impl Leader {
             eligible_leaders: partition.eligible_leader_replicas,
             online,
             demoted,
+            full: Vec::new(),
             change: IsrChange::None { not_before_ms: None },
             followers: BTreeMap::new(),
             high_watermark: high_watermark.clamp(log.log_start(), log.log_end()),
@@ -172,6 +175,21 @@ impl Leader {
     /// Detects lagging replicas. Call this a few times per `replica_lag_time_max_ms`.
     pub fn tick(&mut self, log: &impl ReplicaLog, now_ms: i64) -> Effects {
         self.reevaluate(log, now_ms)
+    }
+
+    /// Records whether the disk of a replica is full. That can be the leader's own.
+    pub fn set_full(&mut self, id: BrokerId, is_full: bool, log: &impl ReplicaLog, now_ms: i64) -> Effects {
+        if self.full.contains(&id) == is_full {
+            return Effects::default();
+        }
+        self.full.retain(|it| *it != id);
+        self.full.extend(is_full.then_some(id));
+        self.reevaluate(log, now_ms)
+    }
+
+    /// Whether any replica on an ONLINE broker has a full disk.
+    pub fn has_full_replica(&self) -> bool {
+        self.full.iter().any(|id| self.online.contains_key(id))
     }
 
     /// Sets whether this broker has a session with the controller. See [`Leader::is_cut_off`].

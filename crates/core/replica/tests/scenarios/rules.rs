@@ -1,7 +1,8 @@
 //! The replication rules, one test for each.
 
 use common::{
-    BrokerEpoch, BrokerId, LeaderEpoch, Offset, Partition, PartitionEpoch, PartitionId, TierPointer,
+    BrokerEpoch, BrokerId, Impairment, LeaderEpoch, Offset, Partition, PartitionEpoch, PartitionId,
+    TierPointer,
 };
 use replica::{
     AckStatus, Acks, Effects, EpochEnd, FetchDecision, FetchError, Follower, FollowerFetch, Isolation,
@@ -71,6 +72,24 @@ fn the_high_watermark_is_limited_to_the_range_of_the_log() {
         Follower::new(SETTINGS, &metadata(2, 5, 0, &[2]), &log, Offset(high_watermark)).high_watermark()
     };
     assert_eq!([follower(9), follower(0), follower(3)], [Offset(4), Offset(2), Offset(3)]);
+}
+
+#[test]
+fn a_demoted_follower_is_in_the_isr_while_another_member_is_full() {
+    for full in [1, 2].map(BrokerId) {
+        let log = MemoryLog::with_epochs(&[4, 4]);
+        let demoted = |epoch, isr| PartitionMetadata {
+            demoted: [(BrokerId(3), Impairment::Slow)].into(),
+            ..metadata(1, 5, epoch, isr)
+        };
+        let (mut leader, _) = Leader::new(BrokerId(1), SETTINGS, demoted(0, &[1, 2]), &log, Offset(2), 0);
+        for follower in [2, 3] {
+            assert_eq!(proposed_isr(&send_fetch(&mut leader, &fetch(follower, 2, 4), &log, 0)), None);
+        }
+        assert_eq!(proposed_isr(&leader.set_full(full, true, &log, 0)), Some(vec![1, 2, 3]));
+        assert_eq!(proposed_isr(&leader.update(demoted(1, &[1, 2, 3]), &log, 0)), None);
+        assert_eq!(proposed_isr(&leader.set_full(full, false, &log, 0)), Some(vec![1, 2]));
+    }
 }
 
 #[test]

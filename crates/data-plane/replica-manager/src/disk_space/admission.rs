@@ -9,7 +9,7 @@ use std::{
 use commit_log::Log;
 use common::{BrokerId, TopicName};
 use record_batch::Batch;
-use replica::LeaderResponse;
+use replica::{Leader, LeaderResponse, Replica};
 
 use super::{
     disks::SpaceRefusal,
@@ -18,7 +18,10 @@ use super::{
 };
 use crate::{
     Partition, PartitionError,
-    partition::{disk_queues::Patience, state::PartitionState},
+    partition::{
+        disk_queues::Patience,
+        state::{PartitionState, Running},
+    },
 };
 
 /// Each urgent compaction starts a segment, also if it then fails. This is the least free space,
@@ -33,21 +36,11 @@ pub(crate) fn admit_to_memory(partition: &Partition) -> Result<(), PartitionErro
     Err(partition.stall_error().before_append())
 }
 
-/// Returns a follower with a full disk, if the ISR is too small without such followers. They need
-/// the rest of their space for the records in flight, because uncommitted ones cannot be deleted.
-pub(crate) fn full_follower(state: &PartitionState) -> Option<BrokerId> {
-    let metadata = &state.desired.metadata.partition;
-    let mut full = state.full_followers.iter().filter(|id| metadata.isr.contains(id));
-    let first = *full.next()?;
-    (metadata.isr.len() <= full.count() + metadata.min_isr(state.desired.config.min_insync)).then_some(first)
-}
-
-/// Admits the records of a producer or an import to a leader's log. See [`full_follower`] for
-/// `follower`.
+/// Admits the records of a producer or an import to a leader's log.
 pub(crate) fn admit_produced(
     partition: &Partition,
     log: &Log,
-    follower: Option<BrokerId>,
+    leader: &Leader,
     bytes: usize,
 ) -> Result<(), PartitionError> {
     admit_to_memory(partition)?;
@@ -55,7 +48,8 @@ pub(crate) fn admit_produced(
         let reason = format!("the disk of broker {broker} is {state}; {}", explain::disk::REMEDY);
         Err(PartitionError::NothingAppended(reason))
     };
-    if let Some(follower) = follower.filter(|_| partition.name().topic.stores_payloads()) {
+    if let Some(follower) = leader.needed_full_follower().filter(|_| partition.name().topic.stores_payloads())
+    {
         return refuse(follower, "full");
     }
     let me = partition.services.settings.broker_id;
@@ -129,9 +123,12 @@ fn admit(partition: &Partition, log: &Log, bytes: usize, access: ReserveAccess) 
 /// # Errors
 /// Returns [`PartitionError::NothingAppended`] if the disk would refuse a producer.
 pub fn admit_client_data(partition: &Partition, bytes: usize) -> Result<(), PartitionError> {
-    let mut state = partition.peek();
-    let follower = full_follower(&state);
-    state.running().map_or(Ok(()), |running| admit_produced(partition, &running.log, follower, bytes))
+    match partition.peek().running() {
+        Ok(Running { log, replica: Replica::Leader(leader), .. }) => {
+            admit_produced(partition, log, leader, bytes)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Whether the disk of this replica would accept producers if the replica were the leader.

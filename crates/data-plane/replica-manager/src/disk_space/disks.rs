@@ -11,7 +11,7 @@ use std::{
 use tokio::sync::Notify;
 
 use super::{
-    full_followers::FullFollowers,
+    full_replicas::FullReplicas,
     rules::{ReserveAccess, SpaceLevel, SpaceVerdict},
     trend::SpaceTrend,
     withdrawals::Withdrawals,
@@ -25,7 +25,7 @@ const CLOSED: u64 = 0;
 pub(crate) struct Disks {
     pub(super) all: OnceLock<Vec<Arc<DiskBudget>>>,
     pub(crate) withdrawals: Withdrawals,
-    pub(crate) full_followers: FullFollowers,
+    pub(super) full_replicas: FullReplicas,
 }
 
 impl Disks {

@@ -9,6 +9,7 @@ use std::{sync::Arc, time::Duration};
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
+use super::full_replicas::note_space;
 use crate::{HAS_SPACE_TIMESTAMP, Partition, Partitions, partition::state::Stage};
 
 /// The pause between rounds. Producers that retry add their leaders to the next round.
@@ -22,7 +23,7 @@ pub(super) async fn run(partitions: Partitions) {
     let find = |(topic_id, partition)| partitions.get_by_id(topic_id, partition);
     loop {
         sleep(INTERVAL).await;
-        services.disks.full_followers.request_retention(&partitions);
+        services.disks.full_replicas.review(&partitions);
         for partition in services.disks.withdrawals.take_expired().into_iter().filter_map(find) {
             // The withdrawal may have been sent in place of a leader's own proposal.
             services.isr_proposals().add(&partition);
@@ -62,6 +63,10 @@ fn stalled_replicas(partitions: &Partitions) -> Vec<Arc<Partition>> {
 async fn hand_over(partition: &Arc<Partition>, is_stalled: bool) {
     let services = partition.services();
     let me = services.settings.broker_id;
+    if !is_stalled {
+        // A demoted follower may have to join the ISR first.
+        note_space(partition, me, true);
+    }
     let desired = partition.peek().desired.clone();
     let metadata = &desired.metadata.partition;
     let leads = metadata.leader == Some(me);

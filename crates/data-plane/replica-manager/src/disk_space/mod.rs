@@ -8,7 +8,7 @@
 //! | `monitor` | samples each disk, and publishes the result in `disks` |
 //! | `admission` | admits or refuses appends, without I/O |
 //! | `withdrawals`, `handover` | take full replicas out of the ISR |
-//! | `full_followers` | speeds up retention on the leaders of full replicas |
+//! | `full_replicas` | reports full replicas to their leader, and speeds up its retention |
 //! | `ballast` | holds space for the case that another program fills the disk |
 //! | `trend` | forecasts when a disk will be full |
 //! | `health` | reports the space to operators |
@@ -16,7 +16,7 @@
 pub(crate) mod admission;
 mod ballast;
 pub(crate) mod disks;
-mod full_followers;
+pub(crate) mod full_replicas;
 mod handover;
 mod health;
 mod monitor;

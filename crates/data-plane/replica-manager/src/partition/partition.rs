@@ -77,7 +77,6 @@ impl Partition {
             data_dir_failure: None,
             fetched_in: None,
             confirmed: Vec::new(),
-            full_followers: Vec::new(),
         };
         Self {
             name,

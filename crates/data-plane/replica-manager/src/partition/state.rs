@@ -83,8 +83,6 @@ pub(crate) struct PartitionState {
     pub(crate) fetched_in: Option<LeaderEpoch>,
     /// The offset up to which each replica has confirmed records. Used only on the leader.
     pub(crate) confirmed: Vec<(BrokerId, Offset)>,
-    /// The followers whose latest report named a full disk. Used only on the leader.
-    pub(crate) full_followers: Vec<BrokerId>,
 }
 
 /// The locked state. Simulated disks refuse the calls of a thread that holds it.

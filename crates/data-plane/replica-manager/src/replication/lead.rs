@@ -98,16 +98,6 @@ impl FollowerFeed {
         }
     }
 
-    /// Records whether the disk of the follower is full.
-    pub(super) fn note_space(&self, is_full: bool) {
-        let full = &mut self.partition.peek().full_followers;
-        full.retain(|id| *id != self.accepted.broker_id);
-        if is_full {
-            full.push(self.accepted.broker_id);
-            self.partition.services.disks.full_followers.add(self.partition.name().id());
-        }
-    }
-
     /// Returns the status for the follower.
     pub(super) fn status(
         &self,

@@ -35,6 +35,7 @@ use super::{
     turns::{Turns, VISITS_PER_ROUND},
 };
 use crate::{
+    disk_space::full_replicas::note_space,
     partition::{ChangedPartitions, PartitionError, Watch, follower_session::FollowerSession},
     serve::fetch::{PlannedRead, ReadRecords},
 };
@@ -265,8 +266,8 @@ impl Sender {
             self.send(LeaderMessage::Update(id, next, response), producers);
             return Ok(());
         }
+        note_space(&partition, accepted.broker_id, report.is_full);
         let feed = FollowerFeed { partition, accepted };
-        feed.note_space(report.is_full);
         if let Some(replaced) = feed.attach_session(&self.session, id) {
             self.unsubscribe(replaced);
         }
@@ -291,7 +292,7 @@ impl Sender {
         let Some(subscription) = self.subscriptions.get_mut(&id) else { return Ok(()) };
         // This comes first, because the confirmation lets the producer send its next records.
         if std::mem::replace(&mut subscription.is_full, report.is_full) != report.is_full {
-            subscription.feed.note_space(report.is_full);
+            note_space(&subscription.feed.partition, self.session.broker_id, report.is_full);
         }
         if subscription.feed.partition.accept_fetch(&fetch_of(&self.session, report))?.is_some() {
             // The follower's log may have grown since. Its next subscription finds the divergence.

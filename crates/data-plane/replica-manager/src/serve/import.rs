@@ -13,7 +13,7 @@ use record_batch::{
 
 use super::prepare::invalid;
 use crate::{
-    disk_space::admission::{admit_produced, full_follower},
+    disk_space::admission::admit_produced,
     durability::{flush::Flush, log_start::LogStartChange},
     partition::{
         Partition, PartitionError,
@@ -42,14 +42,13 @@ impl Import {
     pub fn append(&self, end: Offset, records: &Bytes) -> Result<Offset, PartitionError> {
         let now = self.partition.services.now();
         let mut state = self.lock_if_read_only()?;
-        let follower = full_follower(&state);
         let (log, leader) = state.running()?.serving_leader(&self.partition.services.session, now)?;
         if log.log_end() != end {
             return Ok(log.log_end());
         }
         let new = new_batches(records, log.log_end(), leader.leader_epoch())?;
         if !new.is_empty() {
-            admit_produced(&self.partition, log, follower, new.len())?;
+            admit_produced(&self.partition, log, leader, new.len())?;
             log.append_replicated(&new)
                 .map_err(|error| PartitionError::not_copied(self.partition.name(), error))?;
         }

@@ -13,7 +13,7 @@ use super::{
     retry_read::RetryRead,
 };
 use crate::{
-    disk_space::admission::{admit_produced, admit_to_memory, full_follower},
+    disk_space::admission::{admit_produced, admit_to_memory},
     partition::{
         Partition, PartitionError,
         acks::{AckCondition, PendingAck},
@@ -90,7 +90,6 @@ impl Partition {
             return Err(PartitionError::ReadOnly);
         }
         let producer = producer_of(batch).filter(|_| is_client);
-        let follower = full_follower(&state);
         let running = state.running_for(|| producer)?;
         let may_be_retry = now.monotonic_ms - running.in_role_since_ms < RETRIES_MS;
         if let Some(producer) = producer.filter(|producer| !producer.id.is_of_request()) {
@@ -120,7 +119,7 @@ impl Partition {
                 let why = "lost records are being restored, and this batch may be one of them; retry";
                 return Err(PartitionError::NothingAppended(why.to_owned()));
             }
-            if is_client { admit_produced(self, log, follower, batch.len()) } else { admit_to_memory(self) }
+            if is_client { admit_produced(self, log, leader, batch.len()) } else { admit_to_memory(self) }
         };
         admit().inspect_err(|_| producer.into_iter().for_each(|producer| log.note_refused(producer)))?;
         retry.prepare(log, producer, batch)?;

@@ -3,12 +3,14 @@
 
 use std::{collections::BTreeMap, fs::File, path::Path, process::Command, time::Duration};
 
-use common::{Offset, PartitionId};
+use common::{BrokerId, Offset, PartitionId};
 use kafka_client::{
     GroupView, NewRecord, ProducerOptions, TopicPartition, TransactionOptions, TransactionalProducer,
 };
 use local_cluster::ClusterSpec;
+use metadata_client::api;
 use testkit::{eventually, volume::SmallVolume, wait_until};
+use tokio::time::sleep;
 
 use super::{
     DEADLINE, DISK_BYTES, TestCluster,
@@ -152,6 +154,39 @@ async fn a_leader_with_space_refuses_records_that_its_followers_could_not_commit
     for command in [TRIM, EXPIRE] {
         cluster.fill("big").await;
         cluster.heal(command).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_demoted_broker_replaces_a_full_leader_and_a_full_follower_as_root() {
+    let directory = tempfile::tempdir().unwrap();
+    let volume = SmallVolume::mount(directory.path(), DISK_BYTES).unwrap();
+    let cluster = TestCluster::start(spec(directory.path()), &[("broker-101", volume.path())]).await;
+    cluster.create("big", &[101], 1).await;
+    cluster.create("led", &[101, 102, 103], 2).await;
+    cluster.create("followed", &[102, 101, 103], 2).await;
+    cluster.fill("big").await;
+    let broker = cluster.local.process("broker-103").unwrap();
+    let starve = async {
+        loop {
+            broker.pause().unwrap();
+            sleep(Duration::from_millis(450)).await;
+            broker.resume().unwrap();
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let write = async {
+        wait_until("broker 103 is demoted", DEADLINE, async || {
+            cluster.metadata.call(&api::broker(BrokerId(103))).await.unwrap().demotion.is_some()
+        })
+        .await;
+        for topic in ["led", "followed"] {
+            cluster.records.write(topic, &mut WrittenRecords::default(), 3).await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = starve => {}
+        () = write => broker.resume().unwrap(),
     }
 }
 
