@@ -257,6 +257,7 @@ impl HealthJudge {
             leads: state.leader_partitions(broker.broker_id) > 0,
             age_ms,
             steady_ms: at_ms.saturating_sub(case.steady_since_ms),
+            demoted_ms: case.demoted_since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms)),
         })
     }
 }

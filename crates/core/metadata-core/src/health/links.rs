@@ -28,6 +28,8 @@ struct Complaint {
     /// Whether this is a silence that is still too short. The complaints about one broker arrive at
     /// different times, and the first one alone would not show which end has failed.
     is_early: bool,
+    /// Whether this is a silence for which the suspect is demoted, and that others have seen too.
+    is_explained: bool,
 }
 
 impl Complaint {
@@ -47,7 +49,7 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
             let id = it.broker.broker_id;
             let peers: BTreeSet<_> = complaints.iter().filter_map(|it| it.other_end(id)).collect();
             // The last complaint about a demoted leader must not count against its follower.
-            let is_confirmed = !peers.is_empty() && witnesses(all, id) > 1;
+            let is_confirmed = complaints.iter().any(|it| it.suspect == id && it.is_explained);
             // Otherwise, a follower that can fetch from no broker gets each new leader demoted.
             let fails_again = complaints.iter().any(|complaint| is_repeated(all, it, complaint));
             // Nothing can complain about a broker without leaders, and its demotion moves none.
@@ -105,7 +107,10 @@ fn complain(
         let error = link.error.as_deref().unwrap_or("no response");
         let evidence = format!("broker {me} cannot fetch from broker {peer_id} for {silence} ({error})");
         let symptom = Symptom { cause: DemotionCause::BrokenLink, evidence };
-        return Some(Complaint { suspect: peer_id, other: me, symptom, is_early: silent_ms < session_ms });
+        let began_ago_ms = silent_ms.saturating_add(own.age_ms);
+        let is_explained = began_ago_ms > peer.demoted_ms && witnesses(all, peer_id) > 1;
+        let is_early = silent_ms < session_ms;
+        return Some(Complaint { suspect: peer_id, other: me, symptom, is_early, is_explained });
     }
     // A replica that catches up fills the queues of its network.
     let excess = excess_load(all, own).max(excess_load(all, peer));
@@ -126,6 +131,7 @@ fn complain(
         other: peer_id,
         symptom: Symptom { cause: DemotionCause::SlowLink, evidence },
         is_early: false,
+        is_explained: false,
     })
 }
 

@@ -43,6 +43,8 @@ pub(super) struct Observation<'a> {
     pub(super) age_ms: u64,
     /// The time for which it has been ONLINE and has reported without a gap.
     pub(super) steady_ms: u64,
+    /// The time for which it has been demoted, or 0.
+    pub(super) demoted_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -226,6 +226,18 @@ fn the_last_complaint_about_a_demoted_leader_does_not_count_against_its_follower
 }
 
 #[test]
+fn the_probation_of_a_repaired_leader_does_not_explain_a_later_silence() {
+    let silent = |peer| LinkReport { silent_ms: Some(3_000), ..link(peer) };
+    let mut cluster = Cluster::new(&["a"; 3]);
+    (1..3).for_each(|id| cluster.report(id).links = vec![silent(0)]);
+    assert_eq!(cluster.run(1_000), [(0, DemotionCause::BrokenLink)]);
+    (1..3).for_each(|id| cluster.report(id).links.clear());
+    cluster.run(8_000);
+    cluster.report(2).links = vec![silent(0), silent(1)];
+    assert_eq!(cluster.run(2_000), [(2, DemotionCause::CannotFetch)]);
+}
+
+#[test]
 fn a_higher_load_explains_lost_packets_and_a_stall_only_in_proportion() {
     for (load, is_demoted) in [(8, true), (80, false)] {
         let mut lossy = healthy();
