@@ -201,9 +201,10 @@ impl HealthJudge {
                     && match current.filter(|it| it.cause.impairment() >= impairment) {
                         None => self.can_spare(now_ms, state, broker, symptom),
                         // Another cause replaces one that has ended, if that affects any election.
-                        Some(_) => {
+                        Some(Demotion { cause, .. }) => {
+                            let is_preferred = *cause == DemotionCause::CannotFetch;
                             now_ms > case.confirmed_ms + gap_max_ms
-                                && (impairment == Impairment::Blocked || is_needed())
+                                && (impairment == Impairment::Blocked || is_preferred || is_needed())
                         }
                     }
             };

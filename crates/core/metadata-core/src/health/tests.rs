@@ -276,6 +276,16 @@ fn a_milder_cause_replaces_an_earlier_one_when_another_broker_fails() {
 }
 
 #[test]
+fn a_slow_broker_that_can_fetch_again_is_no_longer_preferred_as_a_leader() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).links = [1, 2].map(|id| LinkReport { silent_ms: Some(3_000), ..link(id) }).into();
+    assert_eq!(cluster.run(1_000), [(0, DemotionCause::CannotFetch)]);
+    cluster.report(0).links.clear();
+    cluster.report(0).disks[0].sync_us = Some(50_000);
+    assert_eq!(cluster.run(10_000), [(0, DemotionCause::SlowDisk)]);
+}
+
+#[test]
 fn a_new_controller_replaces_a_slow_broker_with_repaired_ones() {
     let mut cluster = Cluster::new(&["a"; 3]);
     for id in [1, 2] {
