@@ -12,7 +12,7 @@
 //! records only with a new one. That would use an offset, so the controller stores a
 //! [`CommitPoint`] instead.
 
-use common::{BrokerId, CommitPoint, Mutant, Offset, demotion};
+use common::{BrokerId, CommitPoint, Impairment, Mutant, Offset, demotion};
 
 use super::state::{FollowerState, Leader};
 use crate::{ReplicaLog, epochs};
@@ -130,12 +130,14 @@ impl Leader {
             && !self.is_dispensable(id)
     }
 
-    /// Whether the broker is demoted, and the ISR has enough members with space in a better state.
+    /// Whether the broker is demoted, and the ISR has enough members in a better state. A full one
+    /// is worse than a slow one. It is better than a blocked one, because it can commit markers.
     pub(super) fn is_dispensable(&self, id: BrokerId) -> bool {
         let impairment_of = |id| self.demoted.iter().find(|it| it.0 == id).map(|it| it.1);
         let needed = demotion::members_needed(self.min_insync_replicas());
-        let with_space = self.isr.iter().filter(|id| !self.full.contains(id));
-        demotion::is_dispensable(id, with_space, needed, impairment_of)
+        let is_blocked = impairment_of(id) == Some(Impairment::Blocked);
+        let members = self.isr.iter().filter(|id| is_blocked || !self.full.contains(id));
+        demotion::is_dispensable(id, members, needed, impairment_of)
     }
 
     /// Returns a follower with a full disk, if the ISR is too small without such followers. They

@@ -85,7 +85,7 @@ pub struct Leader {
     /// The brokers that can be in the ISR.
     pub(super) online: BTreeMap<BrokerId, BrokerEpoch>,
     pub(super) demoted: Box<[(BrokerId, Impairment)]>,
-    /// The replicas whose disks are full. They cannot replace a demoted one.
+    /// The replicas whose disks are too full for the records of producers.
     pub(super) full: Vec<BrokerId>,
     pub(super) change: IsrChange,
     /// The state of each other replica. Each leader epoch starts with new states, so that progress

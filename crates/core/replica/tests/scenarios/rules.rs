@@ -75,7 +75,7 @@ fn the_high_watermark_is_limited_to_the_range_of_the_log() {
 }
 
 #[test]
-fn a_demoted_follower_is_in_the_isr_while_another_member_is_full() {
+fn a_slow_follower_is_in_the_isr_while_another_member_is_full() {
     for full in [1, 2].map(BrokerId) {
         let log = MemoryLog::with_epochs(&[4, 4]);
         let demoted = |epoch, isr| PartitionMetadata {
@@ -86,6 +86,11 @@ fn a_demoted_follower_is_in_the_isr_while_another_member_is_full() {
         for follower in [2, 3] {
             assert_eq!(proposed_isr(&send_fetch(&mut leader, &fetch(follower, 2, 4), &log, 0)), None);
         }
+        let mut other = leader.clone();
+        let blocked =
+            PartitionMetadata { demoted: [(BrokerId(3), Impairment::Blocked)].into(), ..demoted(0, &[1, 2]) };
+        assert_eq!(proposed_isr(&other.update(blocked, &log, 0)), None);
+        assert_eq!(proposed_isr(&other.set_full(full, true, &log, 0)), None);
         assert_eq!(proposed_isr(&leader.set_full(full, true, &log, 0)), Some(vec![1, 2, 3]));
         assert_eq!(proposed_isr(&leader.update(demoted(1, &[1, 2, 3]), &log, 0)), None);
         assert_eq!(proposed_isr(&leader.set_full(full, false, &log, 0)), Some(vec![1, 2]));

@@ -48,8 +48,7 @@ pub(crate) fn admit_produced(
         let reason = format!("the disk of broker {broker} is {state}; {}", explain::disk::REMEDY);
         Err(PartitionError::NothingAppended(reason))
     };
-    if let Some(follower) = leader.needed_full_follower().filter(|_| partition.name().topic.stores_payloads())
-    {
+    if let Some(follower) = leader.needed_full_follower() {
         return refuse(follower, "full");
     }
     let me = partition.services.settings.broker_id;

@@ -41,6 +41,10 @@ impl FullReplicas {
 /// Reports to the leader on this broker whether the disk of a replica is full. Returns whether
 /// any replica is full.
 pub(crate) fn note_space(partition: &Arc<Partition>, id: BrokerId, is_full: bool) -> bool {
+    // A full disk still accepts the other topics.
+    if !partition.name().topic.stores_payloads() {
+        return false;
+    }
     let services = partition.services();
     let now_ms = services.monotonic_ms();
     let mut state = partition.lock();
