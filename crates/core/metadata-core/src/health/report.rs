@@ -57,6 +57,9 @@ pub struct DiskReport {
     pub longest_ms: u64,
     /// The rate of appended records.
     pub bytes_per_second: u64,
+    /// The reason why the latest probe has failed, unless that is a lack of space or descriptors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// The replication connections between a broker and one peer.
@@ -89,7 +92,12 @@ pub struct ListenerProbe {
 impl HealthReport {
     /// Whether a value is above its floor. Only then can the report lead to a demotion.
     pub fn is_suspicious(&self) -> bool {
-        self.is_slow() || self.links.iter().any(LinkReport::is_suspicious)
+        self.is_slow() || self.disk_error().is_some() || self.links.iter().any(LinkReport::is_suspicious)
+    }
+
+    /// Returns an error if all disks fail. While one works, the broker moves its replicas there.
+    pub(super) fn disk_error(&self) -> Option<&str> {
+        self.disks.first()?.error.as_deref().filter(|_| self.disks.iter().all(|it| it.error.is_some()))
     }
 
     pub(super) fn is_slow(&self) -> bool {

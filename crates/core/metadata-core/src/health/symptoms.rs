@@ -62,8 +62,12 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
         let others = all.iter().filter(|it| it.broker.broker_id != id);
         let peers = Peers(others.clone().filter(|it| it.broker.demotion.is_none() || !it.report.is_slow()));
         let trusted = Peers(others.filter(|it| it.broker.demotion.is_none()));
-        // A starved process also has slow syncs, so it comes first.
+        // A starved process also has slow syncs, so it precedes a slow disk.
         let found = [
+            own.report.disk_error().map(|error| Symptom {
+                cause: DemotionCause::StalledDisk,
+                evidence: format!("its disk has failed: {error}"),
+            }),
             own.report.disks.iter().find_map(|disk| peers.stalled_disk(own, disk, session_ms)),
             peers.starved(own),
             own.report.disks.iter().find_map(|disk| peers.slow_disk(disk)),

@@ -147,6 +147,16 @@ fn a_stall_counts_only_if_the_peers_have_synced_since_it_began() {
 }
 
 #[test]
+fn a_broker_is_demoted_once_all_its_disks_return_errors() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    let failed = DiskReport { error: Some("EIO".to_owned()), ..healthy().disks.remove(0) };
+    cluster.report(0).disks.insert(0, failed.clone());
+    assert_eq!(cluster.run(10_000), []);
+    cluster.report(0).disks[1] = failed;
+    assert_eq!(cluster.run(HEARTBEAT_MS), [(0, DemotionCause::StalledDisk)]);
+}
+
+#[test]
 fn a_busy_process_is_not_starved() {
     for (cpu_percent, expected) in [(95, vec![]), (10, vec![(2, DemotionCause::Starved)])] {
         let mut cluster = Cluster::new(&["a"; 3]);
@@ -384,6 +394,7 @@ fn extreme_values_cause_no_panic() {
         waiting_ms: max,
         longest_ms: max,
         bytes_per_second: max,
+        error: None,
     };
     for id in 0..3 {
         let links = vec![LinkReport { round_trip_us: Some(max), lost_packets: max, ..link(1) }, link(77)];

@@ -129,8 +129,8 @@ impl DirectoryJournal {
                 let _operation = this.disk.begin_sync();
                 waits::before_sync().await;
                 let _scope = blocking::allow();
-                // Only its duration matters. The logs report errors.
-                let _ = data_dirs::check_disk(this.journal.data_dir(), true);
+                let error = data_dirs::check_disk(this.journal.data_dir(), true).err();
+                this.disk.note_probe(error.filter(|it| !it.is_shortage()).map(|it| it.to_string()));
             };
             if blocking::has_threads() {
                 blocking::run(move || write.now_or_never()).await;

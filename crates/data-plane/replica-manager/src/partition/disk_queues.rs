@@ -143,6 +143,8 @@ struct Progress {
     /// The time since which there has been no room.
     full_since: Option<Duration>,
     synced_at: Option<Duration>,
+    /// The error of the latest probe.
+    error: Option<String>,
     sync_times: RecentSamples,
     operation_times: RecentSamples,
     appended_bytes: RecentSamples,
@@ -279,6 +281,7 @@ impl<T> DiskQueues<T> {
             waiting_ms: oldest.into_iter().chain(progress.full_since).min().map_or(0, ago_ms),
             longest_ms: progress.operation_times.summary(now).max / 1_000,
             bytes_per_second: progress.appended_bytes.rate(now),
+            error: progress.error.clone(),
         }
     }
 
@@ -293,9 +296,15 @@ impl<T> DiskQueues<T> {
     /// Whether a small write must be watched in place of a long operation, or of real syncs. An
     /// idle disk needs that only if the controller compares it with those of other brokers.
     pub(crate) fn needs_probe(&self, has_peers: bool) -> bool {
-        let synced_at = abort_if_poisoned(self.progress.lock()).synced_at;
+        let progress = abort_if_poisoned(self.progress.lock());
         self.long_operations.load(Relaxed) > 0
-            || has_peers && synced_at.is_none_or(|at| self.clock.now() >= at + PROBE_AFTER)
+            || progress.error.is_some()
+            || has_peers && progress.synced_at.is_none_or(|at| self.clock.now() >= at + PROBE_AFTER)
+    }
+
+    /// Records the result of a probe. Logs that are only read would not report a failed disk.
+    pub(crate) fn note_probe(&self, error: Option<String>) {
+        abort_if_poisoned(self.progress.lock()).error = error;
     }
 
     /// Decides whether the disk is stalled. Returns the result if it has changed.

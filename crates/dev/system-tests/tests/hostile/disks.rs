@@ -223,6 +223,43 @@ async fn a_killed_broker_keeps_acknowledged_records_with_each_flush_policy() {
 /// The broker keeps its session and serves reads, other replicas take over its writes, and a
 /// partition without them refuses records before they fill the memory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_whose_only_disk_disappears_gives_up_its_idle_partitions() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut spec = ClusterSpec::new(testkit::dmq(), directory.path().join("cluster"));
+    (spec.nodes, spec.brokers) = (1, 3);
+    let mut cluster = LocalCluster::prepare(spec).await.unwrap();
+    cluster.start_all().await.unwrap();
+    cluster.wait_until_ready(DEADLINE).await.unwrap();
+    let metadata =
+        MetadataClient::new(HttpClient::default(), cluster.node_urls(), MetadataClientOptions::default());
+    let assignments = Some(vec![[101, 102, 103].map(BrokerId).into()]);
+    let request =
+        CreateTopicRequest { topic_name: "idle".to_owned(), assignments, ..CreateTopicRequest::default() };
+    metadata.call(&api::create_topic(&request)).await.unwrap();
+    let broker = &cluster.config().brokers[0];
+    write(&producer(broker.kafka_port.unwrap()), "idle", 0, b"before").await.unwrap();
+    let wait_for_symptom = async |expected: Option<&str>| {
+        eventually("the controller knows the state of the disk", DEADLINE, async || {
+            let condition = metadata.call(&api::broker(BrokerId(101))).await.unwrap().condition;
+            let symptom = condition.and_then(|it| it.symptom);
+            let start = symptom.as_deref().and_then(|it| it.split(':').next());
+            if start == expected { Ok(()) } else { Err(format!("{symptom:?}")) }
+        })
+        .await;
+    };
+
+    let away = directory.path().join("away");
+    fs::rename(&broker.data_dir, &away).unwrap();
+    wait_for_symptom(Some("its disk has failed")).await;
+    testkit::wait_until("the leader leaves the ISR", DEADLINE, async || {
+        !metadata.call(&api::topic("idle")).await.unwrap().partitions[0].isr.contains(&BrokerId(101))
+    })
+    .await;
+    fs::rename(&away, &broker.data_dir).unwrap();
+    wait_for_symptom(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frozen_disk_stops_only_the_writes_that_need_it_as_root() {
     let directory = tempfile::tempdir().unwrap();
     let volume = SmallVolume::mount(directory.path(), 256 << 20).unwrap();
