@@ -80,7 +80,7 @@ impl Target<'_> {
         let _ = self.cluster.refresh([name], self.cluster.generation()).await;
         if self.cluster.known_topic(name).is_some_and(|current| current.id != prepared.id) {
             return Err(Failure::failed(format!(
-                "topic `{name}` was deleted and created again, so it lacks the first copies; repeat the copy"
+                "topic `{name}` was deleted and created again, so it lacks records; delete it and copy again"
             )));
         }
         Ok(())
