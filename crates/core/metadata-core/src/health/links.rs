@@ -38,7 +38,8 @@ impl Complaint {
     }
 }
 
-/// Returns the brokers without which all other links work. None if that takes more than half.
+/// Returns the brokers without which all other links work. If that takes more than half, returns
+/// only those that are demoted already.
 pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerId, Symptom> {
     let reports = all.iter().flat_map(|own| own.report.links.iter().map(move |link| (own, link)));
     let mut complaints: Vec<_> =
@@ -68,7 +69,9 @@ pub(super) fn find(all: &[Observation<'_>], session_ms: u64) -> BTreeMap<BrokerI
         let cause = if only_fetches_fail { DemotionCause::CannotFetch } else { cause };
         found.insert(id, Symptom { cause, evidence });
         if 2 * found.len() > all.len() {
-            return BTreeMap::new();
+            // Links that cannot be attributed do not show a repair.
+            found.retain(|id, _| is_demoted(all, *id));
+            break;
         }
     }
     found
@@ -83,8 +86,15 @@ fn is_repeated(all: &[Observation<'_>], own: &Observation<'_>, complaint: &Compl
 
 /// Returns the number of followers that could not fetch from `leader`, or 0 if it is not demoted.
 fn witnesses(all: &[Observation<'_>], leader: BrokerId) -> usize {
-    let is_demoted = all.iter().any(|it| it.broker.broker_id == leader && it.broker.demotion.is_some());
-    if is_demoted { all.iter().filter(|it| it.silent_leaders.contains(&leader)).count() } else { 0 }
+    if is_demoted(all, leader) {
+        all.iter().filter(|it| it.silent_leaders.contains(&leader)).count()
+    } else {
+        0
+    }
+}
+
+fn is_demoted(all: &[Observation<'_>], id: BrokerId) -> bool {
+    all.iter().any(|it| it.broker.broker_id == id && it.broker.demotion.is_some())
 }
 
 /// Returns the shortest silence that counts as a complaint.

@@ -248,6 +248,16 @@ fn the_probation_of_a_repaired_leader_does_not_explain_a_later_silence() {
 }
 
 #[test]
+fn a_second_broken_link_does_not_restore_an_unreachable_broker() {
+    let silent = |peer| LinkReport { silent_ms: Some(3_000), ..link(peer) };
+    let mut cluster = Cluster::new(&["a"; 3]);
+    (1..3).for_each(|id| cluster.report(id).links = vec![silent(0)]);
+    cluster.run(1_000);
+    cluster.report(2).links.push(silent(1));
+    assert_eq!(cluster.run(60_000), [(0, DemotionCause::BrokenLink)]);
+}
+
+#[test]
 fn a_higher_load_explains_lost_packets_and_a_stall_only_in_proportion() {
     for (load, is_demoted) in [(8, true), (80, false)] {
         let mut lossy = healthy();
