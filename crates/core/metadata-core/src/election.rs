@@ -50,6 +50,15 @@ impl ElectionCandidates<'_> {
         self.brokers.get(id).and_then(Broker::demoted_for) == Some(DemotionCause::CannotFetch)
     }
 
+    /// Returns an eligible replica that can commit records, if no member of `isr` can. A leader
+    /// that its followers cannot reach may have removed them, or they may have restarted.
+    fn substitute(self, partition: &Partition, isr: &[BrokerId]) -> Option<BrokerId> {
+        if isr.iter().any(|id| self.can_commit(*id)) {
+            return None;
+        }
+        self.choose_leader(&partition.eligible_leader_replicas, None).filter(|id| self.can_commit(*id))
+    }
+
     /// Whether a broker could commit records as the leader.
     fn can_commit(self, id: BrokerId) -> bool {
         self.brokers.impairment(id) < Some(Impairment::Blocked) || self.cannot_fetch(id)
@@ -86,7 +95,7 @@ impl ElectionRules {
 ///
 /// - Members that are not ONLINE leave the ISR, unless it would be empty. In that case, the first
 ///   eligible ONLINE replica becomes the ISR. Without one, the ISR stays as it is, unless the topic
-///   allows unclean elections.
+///   allows unclean elections. An eligible replica also replaces members that are all blocked.
 /// - The leader is [chosen](ElectionCandidates::choose_leader) from the ISR, which has the order of
 ///   `replicas`. Without an ONLINE member, the partition has no leader.
 ///
@@ -99,10 +108,16 @@ pub(crate) fn update_leadership(
     let ElectionCandidates { is_online, .. } = candidates;
     let all_online = partition.isr.iter().all(|member| is_online(*member));
     let is_best = |leader| candidates.choose_leader(&partition.isr, Some(leader)) == Some(leader);
-    if all_online && partition.leader.is_some_and(is_best) {
+    if all_online
+        && partition.leader.is_some_and(is_best)
+        && candidates.substitute(partition, &partition.isr).is_none()
+    {
         return None;
     }
     let mut isr: Vec<_> = partition.isr.iter().copied().filter(|id| is_online(*id)).collect();
+    if let Some(eligible) = candidates.substitute(partition, &isr) {
+        isr = vec![eligible];
+    }
     if isr.is_empty() {
         isr.extend(candidates.choose_leader(&partition.eligible_leader_replicas, None));
     }
@@ -136,11 +151,7 @@ pub(crate) fn avoid_impaired(
         !is_dispensable(*id, &partition.isr, needed, impairment_of)
     };
     let mut isr: Vec<_> = partition.isr.iter().copied().filter(stays).collect();
-    // A leader that its followers cannot reach may have removed them already.
-    if !isr.iter().any(|id| candidates.can_commit(*id))
-        && let Some(eligible) = candidates.choose_leader(&partition.eligible_leader_replicas, None)
-        && candidates.can_commit(eligible)
-    {
+    if let Some(eligible) = candidates.substitute(partition, &isr) {
         isr = vec![eligible];
     }
     with_leader_and_isr(partition, rules, candidates.choose_leader(&isr, partition.leader), isr)

@@ -308,8 +308,7 @@ pub(super) fn unfence(state: &State, broker_id: BrokerId, broker_epoch: BrokerEp
     let is_online = |id| id == broker_id || state.brokers.is_online(id);
     let mut events = vec![status_changed(broker, BrokerStatus::Online)];
     let candidates = candidates(state, &is_online);
-    let waiting = state.partitions.leaderless_topics();
-    events.extend(change_in(state, waiting, |rules, partition| {
+    events.extend(change_in(state, state.partitions.topics_of(broker_id), |rules, partition| {
         update_leadership(partition, rules, candidates)
     }));
     done(events)
