@@ -79,12 +79,13 @@ impl DiskCheck {
     async fn check(&mut self) {
         let log_dirs = self.partitions.log_dirs().clone();
         let partitions = self.partitions.clone();
-        let refused: BTreeSet<PathBuf> = blocking::run(move || {
+        let mut refused: BTreeSet<PathBuf> = blocking::run(move || {
             partitions.active().iter().filter_map(|partition| partition.refused_data_dir()).collect_tree()
         })
         .await;
+        refused.extend(self.partitions.services().syncs.failing().map(Path::to_owned));
         let check = move |path: &Path| {
-            // A write requires a sync, so it is attempted only if a log has reported a problem.
+            // A write requires a sync, so it is attempted only after a log or a probe has failed.
             let error = check_disk(path, refused.contains(path)).err();
             error.filter(|error| !error.is_shortage())
         };
@@ -110,6 +111,7 @@ impl DiskCheck {
                 "{error}; its replicas will be recreated in other data directories",
             );
             log_dirs.record_failure(&path, &error.to_string());
+            self.partitions.services().syncs.abandon(&path);
         }
     }
 }

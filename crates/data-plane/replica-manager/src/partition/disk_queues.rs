@@ -71,14 +71,26 @@ impl<T> SyncQueues<T> {
         self.disks.get().into_iter().flatten().any(|(_, disk)| disk.is_stalled())
     }
 
-    /// Returns the measurements of all disks, without waiting for any of them.
+    /// Returns the measurements of the disks in use, without waiting for any of them.
     pub(crate) fn reports(&self) -> Vec<DiskReport> {
-        self.disks
-            .get()
-            .into_iter()
-            .flatten()
-            .map(|(journal, disk)| disk.report(journal.data_dir()))
-            .collect()
+        let disks = self.disks.get().into_iter().flatten();
+        let in_use = disks.filter(|(_, disk)| !disk.is_abandoned.load(Relaxed));
+        in_use.map(|(journal, disk)| disk.report(journal.data_dir())).collect()
+    }
+
+    /// Returns the data directories whose latest probe has failed.
+    pub(crate) fn failing(&self) -> impl Iterator<Item = &Path> {
+        let disks = self.disks.get().into_iter().flatten();
+        let failing = disks.filter(|(_, disk)| abort_if_poisoned(disk.progress.lock()).error.is_some());
+        failing.map(|(journal, _)| journal.data_dir())
+    }
+
+    /// Records that a data directory is not used again before a restart.
+    pub(crate) fn abandon(&self, data_dir: &Path) {
+        let disks = self.disks.get().into_iter().flatten();
+        for (_, disk) in disks.filter(|(journal, _)| journal.data_dir() == data_dir) {
+            disk.is_abandoned.store(true, Relaxed);
+        }
     }
 
     pub(crate) fn is_any_busy(&self) -> bool {
@@ -120,6 +132,7 @@ pub(crate) struct DiskQueues<T> {
     pub(super) request_threads: Arc<Semaphore>,
     /// Whether the journal pauses between groups, and its last group had many partitions.
     pub(crate) is_busy: AtomicBool,
+    is_abandoned: AtomicBool,
     unwritten_bytes_max: usize,
     room: Notify,
     progress: Mutex<Progress>,
@@ -204,6 +217,7 @@ impl<T> DiskQueues<T> {
             request_threads: Arc::new(Semaphore::new(request_threads)),
             unwritten_bytes_max,
             is_busy: AtomicBool::new(false),
+            is_abandoned: AtomicBool::new(false),
             room: Notify::new(),
             progress: Mutex::default(),
             idle_checks: AtomicU64::new(0),
