@@ -1,4 +1,4 @@
-//! Takes leaders with a full disk, and all replicas with a stalled one, out of the ISR.
+//! Takes leaders with a full disk, and all replicas that cannot use theirs, out of the ISR.
 //!
 //! A replica leaves only if `min.insync.replicas` other members accept producers. Otherwise,
 //! leaving would help no producer, and a smaller ISR could not commit transaction markers.
@@ -39,10 +39,13 @@ pub(super) async fn run(partitions: Partitions) {
 
 /// Returns the members of an ISR that wait for a stalled disk. All disks share the threads that
 /// create and open replicas, so this includes those that are not open, or not in the table yet.
+/// Also returns the members whose directory could not be created.
 fn stalled_replicas(partitions: &Partitions) -> Vec<Arc<Partition>> {
     let services = partitions.services();
     let mut stalled = Vec::new();
-    if !services.syncs.is_any_stalled() {
+    let uncreated = services.disks.withdrawals.take_uncreated();
+    let is_any_stalled = services.syncs.is_any_stalled();
+    if !is_any_stalled && uncreated.is_empty() {
         return stalled;
     }
     let image = services.config.image();
@@ -52,6 +55,11 @@ fn stalled_replicas(partitions: &Partitions) -> Vec<Arc<Partition>> {
     for topic in image.read(|state| state.topics().cloned().collect::<Vec<_>>()) {
         for member in topic.partitions.iter().filter(|it| it.isr.contains(&services.settings.broker_id)) {
             let known = partitions.get_by_id(topic.topic_id, member.id);
+            if known.is_none() && uncreated.contains(&topic.topic_id) {
+                services.disks.withdrawals.add_uncreated(topic.topic_id);
+            } else if !is_any_stalled {
+                continue;
+            }
             let replica = known
                 .or_else(|| partitions.unlisted(image, &topic, &defaults.shared_config(&topic), member.id));
             stalled.extend(replica.filter(is_stalled));
@@ -72,7 +80,8 @@ async fn hand_over(partition: &Arc<Partition>, is_stalled: bool) {
     let leads = metadata.leader == Some(me);
     let needed = if leads && is_stalled { 1 } else { metadata.min_isr(desired.config.min_insync).max(1) };
     let Some(peers) = services.peers() else { return };
-    let has_reason = if is_stalled { services.syncs.is_any_stalled() } else { leads };
+    let is_unopened = || matches!(partition.peek().stage, Stage::Opening);
+    let has_reason = if is_stalled { services.syncs.is_any_stalled() || is_unopened() } else { leads };
     if !has_reason || !metadata.isr.contains(&me) || metadata.isr.len() <= needed {
         return;
     }

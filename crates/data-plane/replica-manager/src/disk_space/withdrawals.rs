@@ -16,11 +16,13 @@ const LIFETIME: Duration = Duration::from_secs(10);
 
 type ReplicaId = (TopicId, PartitionId);
 
-/// Both collections have at most one entry for each replica.
+/// Each collection has at most one entry for each replica.
 #[derive(Debug, Default)]
 pub(crate) struct Withdrawals {
     /// Leaders that have refused a producer, and have not asked their followers yet.
     full_leaders: Mutex<BTreeSet<ReplicaId>>,
+    /// Topics with a replica whose directory could not be created.
+    uncreated: Mutex<BTreeSet<TopicId>>,
     decided: Mutex<BTreeMap<ReplicaId, Withdrawal>>,
 }
 
@@ -39,6 +41,14 @@ impl Withdrawals {
 
     pub(super) fn take_full_leaders(&self) -> BTreeSet<ReplicaId> {
         std::mem::take(&mut *abort_if_poisoned(self.full_leaders.lock()))
+    }
+
+    pub(crate) fn add_uncreated(&self, topic: TopicId) {
+        abort_if_poisoned(self.uncreated.lock()).insert(topic);
+    }
+
+    pub(super) fn take_uncreated(&self) -> BTreeSet<TopicId> {
+        std::mem::take(&mut *abort_if_poisoned(self.uncreated.lock()))
     }
 
     pub(super) fn add(&self, id: ReplicaId, me: BrokerId, metadata: &Metadata) {

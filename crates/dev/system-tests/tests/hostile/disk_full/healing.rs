@@ -191,6 +191,23 @@ async fn a_demoted_broker_replaces_a_full_leader_and_a_full_follower_as_root() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_that_a_full_disk_cannot_create_leave_the_isr_as_root() {
+    let directory = tempfile::tempdir().unwrap();
+    let volume = SmallVolume::mount(directory.path(), DISK_BYTES).unwrap();
+    let mut spec = spec(directory.path());
+    spec.settings.push("replica.lag.time.max.ms=600000".to_owned());
+    let cluster = TestCluster::start(spec, &[("broker-101", volume.path())]).await;
+    while_paused(&cluster, || crate::disks::fill(&volume.path().join("other")));
+    cluster.wait_for_problem("the disk is full").await;
+    for (topic, replicas) in [("led", [101, 102, 103]), ("followed", [102, 101, 103])] {
+        cluster.create(topic, &replicas, 2).await;
+        cluster.records.write(topic, &mut WrittenRecords::default(), 3).await.unwrap();
+    }
+    std::fs::remove_file(volume.path().join("other")).unwrap();
+    wait_until("the replica is in sync", DEADLINE, async || cluster.isr("led").await == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_leave_the_reserve_to_workers_and_deletions_as_root() {
     let directory = tempfile::tempdir().unwrap();
     let volume = SmallVolume::mount(directory.path(), DISK_BYTES).unwrap();
