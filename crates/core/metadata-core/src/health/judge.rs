@@ -200,11 +200,13 @@ impl HealthJudge {
                 case.has_lasted(now_ms, impairment)
                     && match current.filter(|it| it.cause.impairment() >= impairment) {
                         None => self.can_spare(now_ms, state, broker, symptom),
-                        // Another cause replaces one that has ended, if that affects any election.
+                        // Another cause replaces one that has ended: at once if that affects an
+                        // election, and otherwise late, so that two causes do not alternate.
                         Some(Demotion { cause, .. }) => {
-                            let is_preferred = *cause == DemotionCause::CannotFetch;
-                            now_ms > case.confirmed_ms + gap_max_ms
-                                && (impairment == Impairment::Blocked || is_preferred || is_needed())
+                            let is_urgent = impairment == Impairment::Blocked
+                                || *cause == DemotionCause::CannotFetch
+                                || is_needed();
+                            now_ms > case.confirmed_ms + if is_urgent { gap_max_ms } else { PROBATION_MS }
                         }
                     }
             };

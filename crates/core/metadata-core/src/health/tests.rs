@@ -296,6 +296,16 @@ fn a_milder_cause_replaces_an_earlier_one_when_another_broker_fails() {
 }
 
 #[test]
+fn a_milder_cause_replaces_one_that_was_absent_for_the_probation() {
+    let mut cluster = Cluster::new(&["a"; 3]);
+    cluster.report(0).disks[0].waiting_ms = 3_000;
+    assert_eq!(cluster.run(500), [(0, DemotionCause::StalledDisk)]);
+    cluster.report(0).disks[0] = DiskReport { sync_us: Some(50_000), ..healthy().disks.remove(0) };
+    assert_eq!(cluster.run(29_000), [(0, DemotionCause::StalledDisk)]);
+    assert_eq!(cluster.run(2_000), [(0, DemotionCause::SlowDisk)]);
+}
+
+#[test]
 fn a_slow_broker_that_can_fetch_again_is_no_longer_preferred_as_a_leader() {
     let mut cluster = Cluster::new(&["a"; 3]);
     cluster.report(0).links = [1, 2].map(|id| LinkReport { silent_ms: Some(3_000), ..link(id) }).into();
