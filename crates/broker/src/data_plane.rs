@@ -114,7 +114,7 @@ impl DataPlane {
         let hold_sources: Vec<Arc<dyn HoldSource>> =
             vec![Arc::clone(&services.shares) as _, Arc::clone(&jobs) as _];
         holds::start_collection(tasks, &records, hold_sources.clone());
-        let schema_cache = start_schema_cache(settings, tasks, image, http, &schemas);
+        let schema_cache = start_schema_cache(settings, tasks, image, &services.partitions, http, &schemas);
         let validator = Box::new(SchemaValidator(Arc::clone(&schema_cache)));
         let server = Arc::new(Server::new(settings.kafka(), services.clone(), validator));
         let body_memory = Budget::new("rest_bodies", settings.kafka().limits.rest_body_bytes_max);

@@ -132,13 +132,14 @@ pub(crate) fn start_schema_cache(
     settings: &Settings,
     tasks: &Tasks,
     image: &SharedImage,
+    partitions: &Partitions,
     http: &HttpClient,
     schemas: &Arc<SchemaService>,
 ) -> Arc<SchemaCache> {
     let broker_id = settings.broker_id;
     let local = Arc::clone(schemas);
     SchemaCache::new(
-        Arc::new(ClusterSource { broker_id, local, peers: Peers::new(broker_id, image, http) }),
+        Arc::new(ClusterSource { broker_id, local, peers: Peers::new(broker_id, image, partitions, http) }),
         tasks,
     )
 }

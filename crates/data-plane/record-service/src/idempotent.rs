@@ -20,7 +20,7 @@ use http_api::{
     ErrorCode, Problem,
     records::{NewRecord, RecordOutcome, WrittenRecord},
 };
-use kafka_client::{Cluster, ClusterError, ErrorCode as KafkaCode, RequestError};
+use kafka_client::{Cluster, ClusterError, ErrorCode as KafkaCode, Leader, RequestError};
 use kafka_wire::messages::{
     ProduceRequest, ProduceResponse,
     produce::{PartitionProduceData, TopicProduceData},
@@ -206,6 +206,8 @@ struct Delivery<'a> {
     topic: &'a str,
     partition: PartitionId,
     deadline: Instant,
+    /// The leader of the latest attempt.
+    tried: Option<Leader>,
     /// Whether a leader may have written the batch.
     in_doubt: bool,
 }
@@ -218,6 +220,12 @@ enum DeliveryError {
     Final(Problem),
 }
 
+impl From<ClusterError> for DeliveryError {
+    fn from(error: ClusterError) -> Self {
+        Self::Retry(problems::from_cluster_error(&error))
+    }
+}
+
 impl<'a> Delivery<'a> {
     fn new(
         gateway: &'a RecordService,
@@ -227,7 +235,7 @@ impl<'a> Delivery<'a> {
     ) -> Self {
         let topic = topic.topic_name.as_str();
         let deadline = Instant::now() + time_limit;
-        Self { gateway, topic, partition, deadline, in_doubt: false }
+        Self { gateway, topic, partition, deadline, tried: None, in_doubt: false }
     }
 
     /// Tries to write the batch until it succeeds, is rejected or times out. Returns the offset of
@@ -265,13 +273,10 @@ impl<'a> Delivery<'a> {
         let client = self.gateway.client_of(owner.clone())?;
         let cluster = &client.cluster;
         loop {
-            let generation = cluster.generation();
             match self.attempt(cluster, &request).await {
                 Ok(offset) => return Ok(offset),
                 Err(DeliveryError::Retry(_)) if Instant::now() + RETRY_PAUSE < self.deadline => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                    // Find the current leader. If this fails, the next attempt reports the problem.
-                    let _ = cluster.refresh([self.topic], generation).await;
+                    self.wait_for_retry(cluster).await;
                 }
                 Err(DeliveryError::Retry(problem) | DeliveryError::Final(problem)) => {
                     return Err(self.final_problem(problem));
@@ -280,23 +285,50 @@ impl<'a> Delivery<'a> {
         }
     }
 
+    /// Pauses, and finds the current leader. Other brokers can be slow to respond, so they are only
+    /// asked if this one knows no new leader.
+    async fn wait_for_retry(&self, cluster: &Cluster) {
+        let generation = cluster.generation();
+        tokio::time::sleep(RETRY_PAUSE).await;
+        self.gateway.update_leaders(cluster);
+        if cluster.leader(self.topic, self.partition) == self.tried {
+            // If this fails, the next attempt reports the problem.
+            let _ = cluster.refresh([self.topic], generation).await;
+        }
+    }
+
     async fn attempt(
         &mut self,
         cluster: &Cluster,
         request: &ProduceRequest,
     ) -> Result<Offset, DeliveryError> {
-        let unreachable = |error: ClusterError| DeliveryError::Retry(problems::from_cluster_error(&error));
         let leader = timeout_at(self.deadline, cluster.await_leader(self.topic, self.partition)).await;
         let leader = leader.map_err(|_| {
             let detail = format!("{}-{} has no leader", self.topic, self.partition);
             DeliveryError::Retry(Problem::new(ErrorCode::LeaderUnreachable, detail))
         })?;
-        let leader = leader.map_err(unreachable)?.broker;
-        let admitted = self.gateway.peers.admit(leader);
-        admitted.map_err(DeliveryError::Retry)?;
+        let leader = self.tried.insert(leader?).broker;
+        let peers = &self.gateway.peers;
+        peers.check_link(leader).map_err(DeliveryError::Final)?;
+        peers.admit(leader).map_err(DeliveryError::Retry)?;
+        tokio::select! {
+            biased;
+            result = self.send(cluster, leader, request) => result,
+            problem = peers.wait_for_broken_link(leader) => {
+                self.in_doubt = true;
+                Err(DeliveryError::Final(problem))
+            }
+        }
+    }
+
+    async fn send(
+        &mut self,
+        cluster: &Cluster,
+        leader: BrokerId,
+        request: &ProduceRequest,
+    ) -> Result<Offset, DeliveryError> {
         let connection = cluster.connection(leader).await;
-        let connection =
-            connection.inspect_err(|_| self.gateway.peers.record_failure(leader)).map_err(unreachable)?;
+        let connection = connection.inspect_err(|_| self.gateway.peers.record_failure(leader))?;
         let exchange = async {
             let pending = connection.start(request, VERSION_WITH_NAMES, REPLICATION_TIMEOUT).await?;
             pending.response().await

@@ -8,6 +8,7 @@ use http::{HeaderMap, HeaderName, Method};
 use http_api::{ErrorCode, Problem, headers};
 use metadata_cache::image::SharedImage;
 use metadata_client::{HttpClient, HttpError, HttpRequest, HttpResponse, OpenResponse};
+use replica_manager::Partitions;
 use runtime::{clock, connections::current_client};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -18,18 +19,26 @@ use crate::breaker::CircuitBreakers;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The other brokers. Each request passes the circuit breaker of its client, and ends when the
-/// controller reports that its broker has failed. The receiver does not forward it again.
+/// controller reports that its broker, or the link to it, has failed. The receiver does not forward
+/// it again.
 #[derive(Debug)]
 pub struct Peers {
     broker_id: BrokerId,
     image: SharedImage,
+    partitions: Partitions,
     http: HttpClient,
     pub breakers: CircuitBreakers<BrokerId>,
 }
 
 impl Peers {
-    pub fn new(broker_id: BrokerId, image: &SharedImage, http: &HttpClient) -> Self {
-        Self { broker_id, image: Arc::clone(image), http: http.clone(), breakers: CircuitBreakers::default() }
+    pub fn new(broker_id: BrokerId, image: &SharedImage, partitions: &Partitions, http: &HttpClient) -> Self {
+        Self {
+            broker_id,
+            image: Arc::clone(image),
+            partitions: partitions.clone(),
+            http: http.clone(),
+            breakers: CircuitBreakers::default(),
+        }
     }
 
     /// Creates a request on behalf of the user in the `received` headers. The other broker checks
@@ -63,6 +72,7 @@ impl Peers {
         let not_sent =
             |detail| HttpError::Connect { url: format!("broker {broker}"), refused: false, detail };
         let url = self.image.url_of(broker).ok_or_else(|| not_sent("it is not registered".to_owned()))?;
+        self.check_link(broker).map_err(|problem| not_sent(problem.detail))?;
         self.admit(broker).map_err(|_| not_sent("it recently failed to respond".to_owned()))?;
         request.url.insert_str(0, &url);
         request.headers.push((HeaderName::from_static(headers::FORWARDED_BY), self.broker_id.0.into()));
@@ -71,6 +81,9 @@ impl Peers {
             response = start(&self.http, request) => response,
             () = self.image.wait_for_failure(broker) => {
                 Err(HttpError::Broken { url, detail: format!("broker {broker} has failed") })
+            }
+            problem = self.wait_for_broken_link(broker) => {
+                Err(HttpError::Broken { url, detail: problem.detail })
             }
         };
         match &result {
@@ -108,12 +121,29 @@ impl Peers {
 
     /// Whether a request of the current client may be sent to this leader now.
     pub fn admit(&self, leader: BrokerId) -> Result<(), Problem> {
+        self.check_link(leader)?;
         self.breakers.admit(leader, &current_client().0, Instant::now()).map_err(|wait| {
             let wait_ms = clock::as_ms(wait);
             let detail =
                 format!("the leader (broker {leader}) recently failed to respond; retry in {wait_ms} ms");
             Problem::new(ErrorCode::LeaderUnreachable, detail).with("brokerId", leader.0)
         })
+    }
+
+    /// Fails if clients need another broker to reach `peer`.
+    pub(crate) fn check_link(&self, peer: BrokerId) -> Result<(), Problem> {
+        if self.partitions.services().is_cut_off_from(peer) { Err(self.broken_link(peer)) } else { Ok(()) }
+    }
+
+    /// Waits until [`Self::check_link`] fails.
+    pub(crate) async fn wait_for_broken_link(&self, peer: BrokerId) -> Problem {
+        self.partitions.services().wait_until_cut_off_from(peer).await;
+        self.broken_link(peer)
+    }
+
+    fn broken_link(&self, peer: BrokerId) -> Problem {
+        let detail = format!("broker {} cannot reach broker {peer}; use another broker", self.broker_id);
+        Problem::new(ErrorCode::LeaderUnreachable, detail).with("brokerId", peer.0)
     }
 
     pub fn record_response(&self, leader: BrokerId) {

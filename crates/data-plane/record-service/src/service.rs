@@ -120,7 +120,7 @@ impl RecordService {
             broker_id,
             image: Arc::clone(image),
             partitions: partitions.clone(),
-            peers: Peers::new(broker_id, image, http),
+            peers: Peers::new(broker_id, image, partitions, http),
             fetch_connections: BrokerConnections::new(connection_options(broker_id, partitions)),
             shutdown: shutdown.clone(),
             clients: OnceLock::new(),
@@ -195,7 +195,9 @@ impl RecordService {
         let (client, _) = current_client();
         let now = Instant::now();
         let is_available = |id: PartitionId| {
-            Self::leader(topic, id).is_ok_and(|leader| self.peers.breakers.would_admit(leader, &client, now))
+            Self::leader(topic, id).is_ok_and(|leader| {
+                self.peers.breakers.would_admit(leader, &client, now) && self.peers.check_link(leader).is_ok()
+            })
         };
         choose_partition(topic.partitions.len(), fastrand::usize(..), is_available)
     }
@@ -232,7 +234,7 @@ impl RecordService {
     }
 
     /// Passes new leaders to the client. It would notice a leader that hangs only after a timeout.
-    fn update_leaders(&self, cluster: &Cluster) {
+    pub(crate) fn update_leaders(&self, cluster: &Cluster) {
         let changes = self.image.change_count();
         if self.leaders_as_of.swap(changes, Ordering::Relaxed) == changes {
             return;

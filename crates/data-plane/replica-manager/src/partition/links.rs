@@ -63,6 +63,12 @@ impl Links {
         Arc::clone(abort_if_poisoned(self.0.lock()).entry(peer).or_insert_with(new))
     }
 
+    /// Returns the time since the last message of `peer`, or zero if this broker expects none.
+    pub(super) fn silence_of(&self, peer: BrokerId) -> Duration {
+        let link = abort_if_poisoned(self.0.lock()).get(&peer).cloned();
+        link.and_then(|link| link.with(|state, _| state.silent_since)).map_or_default(|since| since.elapsed())
+    }
+
     pub(crate) fn reports(&self) -> Vec<LinkReport> {
         abort_if_poisoned(self.0.lock()).iter().map(|(peer, link)| link.report(*peer)).collect()
     }

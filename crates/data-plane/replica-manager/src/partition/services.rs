@@ -8,10 +8,13 @@ use std::{
 };
 
 use commit_log::{OpenFiles, disk::Disk};
-use common::{BrokerId, PartitionId, TopicId};
+use common::{Broker, BrokerId, DemotionCause, PartitionId, TopicId};
 use kafka_client::FailureDetector;
 use metadata_cache::{broker_config::LiveConfig, wall_clock::WallClock};
-use metadata_core::health::{HealthReport, ProcessReport};
+use metadata_core::{
+    State,
+    health::{HealthReport, ProcessReport},
+};
 use replica::PartitionMetadata;
 use runtime::{
     RunningClock, blocking,
@@ -177,6 +180,33 @@ impl Services {
     /// Returns the detector for all connections to other brokers.
     pub fn failure_detector(&self) -> Arc<dyn FailureDetector> {
         Arc::new(PeerFailures { image: Arc::clone(self.config.image()), links: Arc::clone(&self.links) })
+    }
+
+    /// Whether `peer` is silent, and the controller has demoted this broker for a broken link.
+    /// `peer` then keeps its leaders, so requests for them have nothing to wait for.
+    pub fn is_cut_off_from(&self, peer: BrokerId) -> bool {
+        self.config.image().read(|state| self.has_broken_link(state)) && self.time_left_for(peer).is_zero()
+    }
+
+    /// Waits until [`Self::is_cut_off_from`] holds.
+    pub async fn wait_until_cut_off_from(&self, peer: BrokerId) {
+        loop {
+            self.config.image().wait_for(|state| self.has_broken_link(state).then_some(())).await;
+            match self.time_left_for(peer) {
+                Duration::ZERO => return,
+                left => tokio::time::sleep(left).await,
+            }
+        }
+    }
+
+    fn has_broken_link(&self, state: &State) -> bool {
+        let cause = state.broker(self.settings.broker_id).and_then(Broker::demoted_for);
+        matches!(cause, Some(DemotionCause::BrokenLink | DemotionCause::CannotFetch))
+    }
+
+    /// Returns the time until the silence of `peer` is long enough to count against a link.
+    fn time_left_for(&self, peer: BrokerId) -> Duration {
+        (self.settings.session_timeout / 2).saturating_sub(self.links.silence_of(peer))
     }
 
     /// Adds the pools of all partitions to the metrics.

@@ -163,6 +163,40 @@ fn a_rest_write_does_not_wait_for_a_leader_that_is_lost_or_cut_off() {
 }
 
 #[test]
+fn a_demoted_broker_keeps_no_rest_request_waiting_for_a_leader_that_it_cannot_reach() {
+    const RECORDS: &str = "/api/v1/topics/orders/records";
+    scenario(async |cluster| {
+        start(cluster).await.finish(WAIT_TIMEOUT).await.unwrap();
+        let records: Vec<_> = (0..3).map(|partition| json!({"partition": partition, "value": "x"})).collect();
+        let body = json!({"records": records});
+        cluster.impair(SICK, GrayFailure::SeparatedFrom(101), FOREVER_MS).await;
+        let began = Stopwatch::start();
+        let ends = [101, SICK].map(|id| BrokerFixture::of(cluster, id));
+        tokio::join!(ends[0].post_once(RECORDS, 1, &body), ends[1].post_once(RECORDS, 2, &body));
+        began.assert_ms(0..=5_000);
+
+        let [(demoted, _)] = causes(cluster).await[..] else { panic!("one end is demoted") };
+        let other = BrokerId((101 + SICK - demoted).into());
+        let partitions = cluster.call(api::topic("orders")).await.partitions;
+        let lost = partitions.iter().find(|it| it.leader == Some(other)).unwrap().id;
+        let gateway = BrokerFixture::of(cluster, demoted);
+        let began = Stopwatch::start();
+        let body = json!({"records": [{"partition": lost, "value": "x"}]});
+        for response in [
+            gateway.post(RECORDS, &body).await,
+            gateway.post_once(RECORDS, 3, &body).await,
+            gateway.get(&format!("/api/v1/topics/orders/partitions/{lost}/records?offset=0")).await,
+        ] {
+            assert_eq!(response.json::<serde_json::Value>().unwrap()["code"], "LEADER_UNREACHABLE");
+        }
+        began.assert_ms(0..=500);
+        for _ in 0..10 {
+            assert_eq!(gateway.post(RECORDS, &json!({"records": [{"value": "x"}]})).await.status, 200);
+        }
+    });
+}
+
+#[test]
 fn a_demoted_broker_that_receives_no_metadata_stops_leading() {
     scenario(async |cluster| {
         start(cluster).await.finish(WAIT_TIMEOUT).await.unwrap();

@@ -92,6 +92,14 @@ impl BrokerFixture {
         self.http.send(HttpRequest::post_json(format!("{}{path}", self.url()), body)).await.unwrap()
     }
 
+    /// Like [`Self::post`], with an `Idempotency-Key`.
+    pub(crate) async fn post_once(&self, path: &str, key: u128, body: &serde_json::Value) -> HttpResponse {
+        let mut request = HttpRequest::post_json(format!("{}{path}", self.url()), body);
+        let key = uuid::Uuid::from_u128(key).to_string().parse().unwrap();
+        request.headers.push((http::HeaderName::from_static(http_api::headers::IDEMPOTENCY_KEY), key));
+        self.http.send(request).await.unwrap()
+    }
+
     pub(crate) async fn put(&self, path: &str, body: Vec<u8>) -> HttpResponse {
         let mut request = HttpRequest::new(http::Method::PUT, format!("{}{path}", self.url()));
         request.body = Some(body.into());
