@@ -46,6 +46,24 @@ struct SyncedBatch {
     end: u64,
 }
 
+impl SyncedSegment {
+    /// Adds a batch that directly follows the known ones. Returns `false` if it is among them.
+    fn append(&mut self, header: BatchHeader) -> bool {
+        let last = self.batches.last();
+        let is_new = last.is_none_or(|last| last.header.next_offset() <= header.base_offset);
+        let end = last.map_or(0, |last| last.end) + header.size_bytes() as u64;
+        self.batches.extend(is_new.then_some(SyncedBatch { header, end }));
+        is_new
+    }
+
+    /// Whether the file begins with unknown batches, from an older disk. The positions of the known
+    /// ones are then too low.
+    fn lacks_start(&self, path: &Path) -> bool {
+        let base = path.file_name().and_then(|name| name.to_str()?.split_once('.')?.0.parse().ok());
+        self.batches.first().zip(base).is_some_and(|(first, base)| first.header.base_offset > Offset(base))
+    }
+}
+
 /// The synced batches of [`TOPIC`] on one broker's disk. Clones share the same data.
 #[derive(Debug, Clone)]
 pub(super) struct DiskObserver {
@@ -135,11 +153,8 @@ impl DiskObserver {
         }
         self.remove_replaced(&path, partition, &header);
         let mut segments = self.segments();
-        let batches = &mut segments.entry(path).or_default().batches;
         // A checkpoint may have synced the segment first.
-        if batches.last().is_none_or(|last| last.header.next_offset() <= header.base_offset) {
-            let end = batches.last().map_or(0, |last| last.end) + header.size_bytes() as u64;
-            batches.push(SyncedBatch { header, end });
+        if segments.entry(path).or_default().append(header) {
             self.synced.add(self.broker, partition, &header);
         }
     }
@@ -391,6 +406,8 @@ impl DiskFile for ObservedSegment {
         if segment.has_failed_sync {
             return result;
         }
+        let misplaced =
+            if segment.lacks_start(&self.path) { std::mem::take(&mut segment.batches) } else { Vec::new() };
         let start = segment.batches.last().map_or(0, |batch| batch.end);
         let length = usize::try_from(self.file.size()?.saturating_sub(start)).map_err(io::Error::other)?;
         let mut bytes = vec![0; length];
@@ -401,7 +418,12 @@ impl DiskFile for ObservedSegment {
         while let Some((header, end)) = next_batch(&bytes, position, has_bit_rot) {
             position = end;
             segment.batches.push(SyncedBatch { header, end: start + position as u64 });
-            self.observer.synced.add(self.observer.broker, self.partition, &header);
+            if misplaced.iter().all(|known| known.header != header) {
+                self.observer.synced.add(self.observer.broker, self.partition, &header);
+            }
+        }
+        for journaled in misplaced {
+            segment.append(journaled.header);
         }
         Ok(())
     }
