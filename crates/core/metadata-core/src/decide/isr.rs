@@ -10,8 +10,8 @@
 //! member. A replica outside the ISR sends the same request before it restarts with an empty log.
 //! For a deleted topic, the change is rejected, but the broker's loss is recorded.
 //!
-//! A leader that may lack committed records requests an ISR of one eligible replica. That replica
-//! then leads, and the former leader stays eligible.
+//! A leader that may lack committed records, or cannot open its log, requests an ISR of one
+//! eligible replica. That replica then leads, and the former leader stays eligible.
 
 use common::{Broker, BrokerEpoch, BrokerId, BrokerStatus, Partition, limits::ISR_CHANGES_PER_COMMAND_MAX};
 
@@ -90,8 +90,11 @@ fn alter_one(
         change.commit_point.filter(|_| can_commit).map(Box::new).or_else(|| current.commit_point.clone());
     let eligible_leader_replicas = election::eligible_replicas(current, rules, &isr);
     let after = Partition { leader, isr, eligible_leader_replicas, commit_point, ..current.clone() };
-    let mut after =
-        election::finish_change(current, rules, after).map(|it| with_best_leader(state, rules, it));
+    let mut after = election::finish_change(current, rules, after);
+    // A sender that has handed over cannot lead, even if its successor is demoted.
+    if !is_handover(current, sender, change) {
+        after = after.map(|it| with_best_leader(state, rules, it));
+    }
     let starts_leader_epoch = only_removes_sender(current, sender, change);
     if let Some(after) = after.as_mut().filter(|_| starts_leader_epoch) {
         after.leader_epoch = current.leader_epoch.next();
