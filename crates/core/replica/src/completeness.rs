@@ -16,8 +16,9 @@
 //! | inconsistent | its records may be wrong | withdraws, and copies the log again |
 //!
 //! An unsure replica leads without a proof if it has no witness, if the topic allows unclean
-//! elections or unsynced acknowledgements, or after `unsure.replica.wait.ms`. If the last replica
-//! withdraws, only an unclean election makes the partition available again.
+//! elections or unsynced acknowledgements, or if all witnesses are down for
+//! `unsure.replica.wait.ms`. If the last replica withdraws, only an unclean election makes the
+//! partition available again.
 //!
 //! These rules need an open log. A missing directory is created again, and its empty log is judged
 //! here. Only a sole replica that had records stays closed, so that its files can be restored.
@@ -113,6 +114,8 @@ enum State {
 struct PendingElection {
     epoch: LeaderEpoch,
     since_ms: i64,
+    /// The time since which no witness has been ONLINE.
+    alone_since_ms: Option<i64>,
     /// A witness with a newer log.
     successor: Option<IsrMember>,
     /// The highest log start of a witness.
@@ -137,8 +140,10 @@ pub enum LogComparison {
 /// The work after which a replica can lead or follow again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecoveryStep {
-    /// Wait for a witness. [`accept`](Completeness::accept) the log when the time is over.
-    AwaitWitness { since_ms: i64 },
+    /// Wait for a witness. [`accept`](Completeness::accept) the log when the time is over, which
+    /// counts from `alone_since_ms`. That is `None` while a witness is ONLINE: it may be cut off
+    /// from this replica, but its records are not lost.
+    AwaitWitness { since_ms: i64, alone_since_ms: Option<i64> },
     /// Delete the records below this offset. A witness has deleted them, so a leader had.
     DeleteBefore(Offset),
     /// Set the records aside, start an empty log, and [`accept`](Completeness::accept) that.
@@ -209,6 +214,7 @@ impl Completeness {
         let is_elected = *leader == Some(self.me);
         let is_relied_on = metadata.relies_on(self.me);
         let has_witness = self.witnesses(&metadata).next().is_some();
+        let is_alone = !self.witnesses(&metadata).any(|id| metadata.online.contains_key(&id));
         match &mut self.state {
             State::Inconsistent { has_withdrawn } => *has_withdrawn |= !is_relied_on,
             State::Unsure { .. } | State::Behind if !is_relied_on => self.state = State::Complete,
@@ -225,13 +231,17 @@ impl Completeness {
                 if has_caught_up || (is_elected && (is_new || settings.committed_may_be_lost || !has_witness))
                 {
                     self.state = State::Complete;
-                } else if is_elected && election.is_none() {
-                    *election = Some(Box::new(PendingElection {
-                        epoch: *leader_epoch,
-                        since_ms: now_ms,
-                        successor: None,
-                        log_start: Offset(0),
-                    }));
+                } else if is_elected {
+                    let election = election.get_or_insert_with(|| {
+                        Box::new(PendingElection {
+                            epoch: *leader_epoch,
+                            since_ms: now_ms,
+                            alone_since_ms: None,
+                            successor: None,
+                            log_start: Offset(0),
+                        })
+                    });
+                    election.alone_since_ms = is_alone.then(|| election.alone_since_ms.unwrap_or(now_ms));
                 }
             }
         }
@@ -431,7 +441,8 @@ impl Completeness {
                 Some(if log.log_start() < election.log_start && log.accepts_records() {
                     RecoveryStep::DeleteBefore(election.log_start)
                 } else {
-                    RecoveryStep::AwaitWitness { since_ms: election.since_ms }
+                    let PendingElection { since_ms, alone_since_ms, .. } = **election;
+                    RecoveryStep::AwaitWitness { since_ms, alone_since_ms }
                 })
             }
             State::Inconsistent { .. } if !log.accepts_records() => None,

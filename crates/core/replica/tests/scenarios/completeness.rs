@@ -94,8 +94,26 @@ fn only_the_extent_of_a_clean_stop_spares_the_comparison() {
         |epochs: &[i32]| Restarted::elected(MemoryLog::with_epochs(epochs), stored).completeness.may_lead();
     assert_eq!([leads(&[0, 1]), leads(&[0, 0]), leads(&[0]), leads(&[])], [true, false, false, false]);
     let crashed = Restarted::after_crash(&[0, 1]);
-    assert_eq!(crashed.step(None), Some(RecoveryStep::AwaitWitness { since_ms: 0 }));
+    assert_eq!(crashed.step(None), Some(RecoveryStep::AwaitWitness { since_ms: 0, alone_since_ms: None }));
     assert_eq!(crashed.completeness.proof(&crashed.log), None, "a clean stop does not end the doubt");
+}
+
+#[test]
+fn the_time_limit_counts_only_while_all_witnesses_are_down() {
+    let mut replica = Restarted::after_crash(&[0]);
+    let all = replica.metadata.online.clone();
+    for (now_ms, down, alone_since_ms) in [
+        (1, THIRD, None),
+        (2, WITNESS, Some(2)),
+        (3, WITNESS, Some(2)),
+        (4, THIRD, None),
+        (5, WITNESS, Some(5)),
+    ] {
+        replica.metadata.online = all.clone();
+        replica.metadata.online.remove(&down);
+        replica.completeness.on_metadata(&SETTINGS, replica.metadata.clone(), &replica.log, now_ms);
+        assert_eq!(replica.step(None), Some(RecoveryStep::AwaitWitness { since_ms: 0, alone_since_ms }));
+    }
 }
 
 #[test]

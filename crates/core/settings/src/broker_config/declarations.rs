@@ -327,6 +327,6 @@ settings! {
         int(1), "604800000",
         "Forget a transactional id that has not been used for longer than this.";
     PerBroker "unsure.replica.wait.ms" UNSURE_REPLICA_WAIT_MS: Duration = long(0), "300000",
-        "Time that a new leader waits to compare its log with another complete replica after a crash \
-         (not in Kafka). It then leads without a comparison.";
+        "Time that a new leader waits after a crash for a complete replica that is down, to compare their \
+         logs (not in Kafka). It then leads without a comparison.";
 }

@@ -26,15 +26,21 @@ pub(crate) fn run_next(partition: &Arc<Partition>, mut state: StateGuard<'_>) ->
     let settings = services.replica_settings(&desired.config, &desired.metadata);
     let step = completeness.next_step(&settings, &desired.metadata, *fetched_in, &LogView(log))?;
     match step {
-        RecoveryStep::AwaitWitness { since_ms } => {
+        RecoveryStep::AwaitWitness { since_ms, alone_since_ms } => {
             let witnesses: Vec<_> =
                 completeness.witnesses(&desired.metadata).map(|id| id.to_string()).collect();
             let witnesses = witnesses.join(" or ");
-            let waited_ms = services.monotonic_ms().saturating_sub(since_ms);
-            let left_ms = clock::as_signed_ms(services.config.get(UNSURE_REPLICA_WAIT_MS)) - waited_ms;
+            let elapsed_ms = |since_ms| services.monotonic_ms().saturating_sub(since_ms);
+            let wait_ms = clock::as_signed_ms(services.config.get(UNSURE_REPLICA_WAIT_MS));
+            let left_ms = wait_ms - alone_since_ms.map_or(0, elapsed_ms);
             if left_ms > 0 {
-                return (waited_ms >= USUAL_WAIT_MS).then(|| {
-                    format!("{name} waits for broker {witnesses} for another {} s", left_ms / 1_000)
+                return (elapsed_ms(since_ms) >= USUAL_WAIT_MS).then(|| match alone_since_ms {
+                    Some(_) => {
+                        format!("{name} waits for broker {witnesses} for another {} s", left_ms / 1_000)
+                    }
+                    None => {
+                        format!("{name} waits for broker {witnesses}, which is ONLINE but does not fetch")
+                    }
                 });
             }
             tracing::error!(

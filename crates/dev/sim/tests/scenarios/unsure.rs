@@ -1,10 +1,10 @@
-//! Bit rot in the newest record of one replica, followed by a crash of all replicas.
+//! Damage to one replica while all of them are down.
 
 use common::BrokerId;
 use http_api::{CreateTopicRequest, broker_configs::AlterBrokerConfigsRequest};
 use metadata_client::api;
 use serde_json::{Value, json};
-use sim::{SimCluster, Stopwatch, eventually, scenario, sleep_ms};
+use sim::{GrayFailure, SimCluster, Stopwatch, eventually, scenario, sleep_ms};
 
 use crate::support::{BrokerFixture, metadata::wait_until_offline};
 
@@ -94,6 +94,19 @@ fn the_wait_for_a_lost_broker_is_bounded() {
         let watch = Stopwatch::start();
         assert_eq!(count_records(cluster, 2).await, 1);
         watch.assert_ms(4_000..=8_000);
+    });
+}
+
+#[test]
+fn the_wait_does_not_end_while_the_other_broker_is_only_cut_off() {
+    scenario(async |cluster| {
+        let broker = lose_newest_record(cluster, &["unsure.replica.wait.ms=8000"]).await;
+        cluster.impair(102, GrayFailure::SeparatedFrom(101), 20_000).await;
+        cluster.start(102).await;
+        sleep_ms(15_000).await;
+        assert_ne!(problem(&broker).await.or(problem(&BrokerFixture::of(cluster, 102)).await), None);
+        sleep_ms(40_000).await;
+        assert_eq!(count_records(cluster, 3).await, 2);
     });
 }
 
