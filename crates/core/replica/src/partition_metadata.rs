@@ -44,6 +44,13 @@ impl PartitionMetadata {
         Some(self.proposal(others.map(member).collect::<Option<_>>()?))
     }
 
+    /// Returns the proposal with which a leader passes its role to an eligible replica. `None` if
+    /// that replica is not ONLINE.
+    pub fn handover_to(&self, broker_id: BrokerId) -> Option<IsrProposal> {
+        let broker_epoch = *self.online.get(&broker_id)?;
+        Some(self.proposal(vec![IsrMember { broker_id, broker_epoch }]))
+    }
+
     pub(crate) fn proposal(&self, new_isr: Vec<IsrMember>) -> IsrProposal {
         let Partition { leader_epoch, partition_epoch, .. } = self.partition;
         IsrProposal { leader_epoch, partition_epoch, new_isr, commit_point: None }

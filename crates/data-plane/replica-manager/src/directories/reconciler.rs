@@ -614,7 +614,7 @@ impl DirectoryReconciler {
                 self.pending.topics.insert(topic.topic_name.clone());
             }
             if let Some(error) = result.error {
-                self.partitions.services().disks.withdrawals.add_uncreated(topic.topic_id);
+                self.partitions.services().disks.withdrawals.add_unopened(topic.topic_id);
                 *last_error = Some(error.to_string());
             }
         }

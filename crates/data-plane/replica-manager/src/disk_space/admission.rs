@@ -94,7 +94,7 @@ pub(crate) fn admit_replicated(
     }
     let metadata = &state.desired.metadata.partition;
     if refusal == SpaceRefusal::Full && metadata.isr.contains(&me) && metadata.leader != Some(me) {
-        services.disks.withdrawals.add(partition.name().id(), me, metadata);
+        services.disks.withdrawals.add(partition.name().id(), me, metadata, None);
         services.isr_proposals().add(partition);
     }
     false

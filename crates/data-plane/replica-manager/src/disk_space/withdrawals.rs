@@ -21,8 +21,8 @@ type ReplicaId = (TopicId, PartitionId);
 pub(crate) struct Withdrawals {
     /// Leaders that have refused a producer, and have not asked their followers yet.
     full_leaders: Mutex<BTreeSet<ReplicaId>>,
-    /// Topics with a replica whose directory could not be created.
-    uncreated: Mutex<BTreeSet<TopicId>>,
+    /// Topics with a replica that could not be created or opened.
+    unopened: Mutex<BTreeSet<TopicId>>,
     decided: Mutex<BTreeMap<ReplicaId, Withdrawal>>,
 }
 
@@ -31,6 +31,8 @@ struct Withdrawal {
     /// The decision holds only for this ISR. The next one may need the replica.
     partition_epoch: PartitionEpoch,
     is_handover: bool,
+    /// An eligible replica that replaces the last member of the ISR.
+    successor: Option<BrokerId>,
     decided_at: Instant,
 }
 
@@ -43,18 +45,19 @@ impl Withdrawals {
         std::mem::take(&mut *abort_if_poisoned(self.full_leaders.lock()))
     }
 
-    pub(crate) fn add_uncreated(&self, topic: TopicId) {
-        abort_if_poisoned(self.uncreated.lock()).insert(topic);
+    pub(crate) fn add_unopened(&self, topic: TopicId) {
+        abort_if_poisoned(self.unopened.lock()).insert(topic);
     }
 
-    pub(super) fn take_uncreated(&self) -> BTreeSet<TopicId> {
-        std::mem::take(&mut *abort_if_poisoned(self.uncreated.lock()))
+    pub(super) fn take_unopened(&self) -> BTreeSet<TopicId> {
+        std::mem::take(&mut *abort_if_poisoned(self.unopened.lock()))
     }
 
-    pub(super) fn add(&self, id: ReplicaId, me: BrokerId, metadata: &Metadata) {
+    pub(super) fn add(&self, id: ReplicaId, me: BrokerId, metadata: &Metadata, successor: Option<BrokerId>) {
         let withdrawal = Withdrawal {
             partition_epoch: metadata.partition_epoch,
             is_handover: metadata.leader == Some(me),
+            successor,
             decided_at: Instant::now(),
         };
         abort_if_poisoned(self.decided.lock()).insert(id, withdrawal);
@@ -72,8 +75,8 @@ impl Withdrawals {
         me: BrokerId,
         metadata: &PartitionMetadata,
     ) -> Option<IsrProposal> {
-        self.get(id).filter(|it| it.partition_epoch == metadata.partition.partition_epoch)?;
-        metadata.isr_without(me)
+        let decided = self.get(id).filter(|it| it.partition_epoch == metadata.partition.partition_epoch)?;
+        decided.successor.map_or_else(|| metadata.isr_without(me), |id| metadata.handover_to(id))
     }
 
     pub(super) fn has_just_handed_over(&self, id: ReplicaId) -> bool {

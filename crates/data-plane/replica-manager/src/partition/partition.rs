@@ -167,6 +167,7 @@ impl Partition {
                     );
                 }
                 state.stage = Stage::Failed(OpenFailure { reason, dir: Some(dir.to_owned()) });
+                self.services.disks.withdrawals.add_unopened(self.name.topic_id);
             }
         }
         drop(state);

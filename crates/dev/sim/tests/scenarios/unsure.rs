@@ -150,6 +150,26 @@ fn records_that_vanish_while_the_machine_keeps_running_are_kept() {
 }
 
 #[test]
+fn a_last_member_that_cannot_open_its_log_hands_over_to_an_eligible_replica() {
+    scenario(async |cluster| {
+        write_records(cluster, &[], [1, 1]).await;
+        cluster.stop(101).await;
+        cluster.stop(102).await;
+        let directory = cluster.data_dir(102).join("orders-0");
+        std::fs::remove_dir_all(&directory).unwrap();
+        std::fs::write(&directory, "not a directory").unwrap();
+        cluster.start(102).await;
+        eventually("the last member leads", async || {
+            cluster.call(api::topic("orders")).await.partitions[0].leader == Some(BrokerId(102))
+        })
+        .await;
+        cluster.start(101).await;
+        cluster.start(103).await;
+        assert_eq!(count_records(cluster, 2).await, 2);
+    });
+}
+
+#[test]
 fn a_replica_on_a_full_disk_is_compared() {
     scenario(async |cluster| {
         lose_newest_record(cluster, &["unsure.replica.wait.ms=10000"]).await;
