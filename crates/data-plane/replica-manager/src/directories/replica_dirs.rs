@@ -107,7 +107,7 @@ impl ReplicaDirs {
         // If the broker stopped while replacing a replica with a complete copy, the copy has all
         // records. It therefore takes precedence over deleted directories.
         for copy in copies {
-            let topic_id = read_topic_id(&copy).unwrap_or_default();
+            let topic_id = read_topic_id(&copy).map_err(unreadable_copy)?;
             dirs.add_deleted(copy, topic_id);
         }
         Ok(dirs)
@@ -134,7 +134,7 @@ impl ReplicaDirs {
                         self.unreadable.insert(dir);
                     }
                 },
-                DirKind::Deleted => self.add_deleted(dir, topic_id.unwrap_or_default()),
+                DirKind::Deleted => self.add_deleted(dir, topic_id.map_err(unreadable_copy)?),
                 DirKind::Copying => self.add_deleted(dir, None),
                 DirKind::Copied => copies.push(dir),
                 DirKind::Stray => self.strays += 1,
@@ -681,6 +681,13 @@ pub(super) fn read_topic_id(dir: &Path) -> io::Result<Option<TopicId>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(with_path(error, &path)),
     }
+}
+
+/// A renamed directory without a topic id is removed, but this one may have the only copy of a
+/// topic that can be restored.
+fn unreadable_copy(error: io::Error) -> io::Error {
+    let remedy = "repair its directory, or remove that if you do not need its records";
+    io::Error::new(error.kind(), format!("{error}; {remedy}"))
 }
 
 /// Removes the topic id from a renamed directory whose records will be outdated, so that it is not

@@ -150,6 +150,17 @@ fn a_replica_in_two_directories_is_used_in_the_first_one_with_records() {
 
 /// A full disk must not cost the undo of topics on other disks.
 #[test]
+fn an_unreadable_replica_of_a_deleted_topic_prevents_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let roots = roots(dir.path());
+    let deleted = roots[0].join(renamed_dir_name("orders-0", RenameReason::Deleted));
+    // Unlike permissions, this also fails for root.
+    fs::create_dir_all(deleted.join(PARTITION_METADATA)).unwrap();
+    let error = ReplicaDirs::open(&roots).unwrap_err().to_string();
+    assert!(error.contains("orders-0") && error.contains("repair its directory"), "{error}");
+}
+
+#[test]
 fn deleted_topics_free_only_the_disks_with_their_data() {
     let dir = tempfile::tempdir().unwrap();
     let roots = roots(dir.path());
