@@ -12,6 +12,7 @@ use super::pause_gate::PauseGate;
 #[derive(Debug)]
 pub(crate) struct Session {
     clock: MonotonicClock,
+    began_ms: AtomicU64,
     ends_ms: AtomicU64,
     pub(super) metadata_version: watch::Sender<MetadataVersion>,
     pub(crate) pause_gate: PauseGate,
@@ -22,6 +23,7 @@ impl Session {
     pub(super) fn new(clock: MonotonicClock) -> Self {
         Self {
             clock,
+            began_ms: AtomicU64::new(0),
             ends_ms: AtomicU64::new(u64::MAX),
             metadata_version: watch::Sender::default(),
             pause_gate: PauseGate::default(),
@@ -29,7 +31,15 @@ impl Session {
     }
 
     pub(super) fn is_valid(&self) -> bool {
-        self.clock.now_ms() < self.ends_ms.load(Ordering::Relaxed)
+        self.clock.now_ms() < self.ends_ms.load(Ordering::Acquire)
+    }
+
+    /// Returns the time for which the session has been valid without a gap.
+    pub(crate) fn age_ms(&self) -> u64 {
+        if !self.is_valid() {
+            return 0;
+        }
+        self.clock.now_ms().saturating_sub(self.began_ms.load(Ordering::Relaxed))
     }
 
     /// Returns a lower bound on the metadata version that every partition has applied.
@@ -47,7 +57,10 @@ impl Session {
     /// The argument is a point in time, not a duration. If the process is paused, the session still
     /// expires on time.
     pub(crate) fn set_end(&self, ends: Option<Instant>) {
-        self.ends_ms.store(ends.map_or(0, |at| self.clock.ms_at(at)), Ordering::Relaxed);
+        if !self.is_valid() {
+            self.began_ms.store(self.clock.now_ms(), Ordering::Relaxed);
+        }
+        self.ends_ms.store(ends.map_or(0, |at| self.clock.ms_at(at)), Ordering::Release);
     }
 }
 

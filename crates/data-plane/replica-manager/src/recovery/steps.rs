@@ -32,7 +32,9 @@ pub(crate) fn run_next(partition: &Arc<Partition>, mut state: StateGuard<'_>) ->
             let witnesses = witnesses.join(" or ");
             let elapsed_ms = |since_ms| services.monotonic_ms().saturating_sub(since_ms);
             let wait_ms = clock::as_signed_ms(services.config.get(UNSURE_REPLICA_WAIT_MS));
-            let left_ms = wait_ms - alone_since_ms.map_or(0, elapsed_ms);
+            // Without a session, the metadata would not show that a witness has returned.
+            let session_ms = i64::try_from(services.session.age_ms()).unwrap_or(i64::MAX);
+            let left_ms = wait_ms - alone_since_ms.map_or(0, elapsed_ms).min(session_ms);
             if left_ms > 0 {
                 return (elapsed_ms(since_ms) >= USUAL_WAIT_MS).then(|| match alone_since_ms {
                     Some(_) => {

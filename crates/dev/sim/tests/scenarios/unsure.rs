@@ -111,6 +111,18 @@ fn the_wait_does_not_end_while_the_other_broker_is_only_cut_off() {
 }
 
 #[test]
+fn the_wait_does_not_end_while_no_controller_can_register_the_other_broker() {
+    scenario(async |cluster| {
+        lose_newest_record(cluster, &["unsure.replica.wait.ms=10000"]).await;
+        cluster.isolate(1).await;
+        cluster.start(102).await;
+        sleep_ms(15_000).await;
+        cluster.heal().await;
+        assert_eq!(count_records(cluster, 3).await, 2);
+    });
+}
+
+#[test]
 fn an_operator_can_end_the_wait() {
     scenario(async |cluster| {
         let broker = lose_newest_record(cluster, &[]).await;
